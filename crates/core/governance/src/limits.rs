@@ -244,7 +244,7 @@ pub const RETENTION_SECONDS_MAX: u64 = 10 * PERIOD_SECONDS_MAX;
 /// A retention period or a waiting time below this draws a warning, in seconds: a week.
 pub const RETENTION_SECONDS_ADVISED_MIN: u64 = 7 * 86_400;
 
-/// How far the time of new blocks may be behind a node's clock before that node keeps blocks longer than the retention period, in seconds.
+/// How far the time of new blocks may be behind a node's clock before all nodes keep blocks longer than the retention period, in seconds.
 pub const UNREPORTED_LAG_SECONDS_MAX: u64 = 60;
 
 /// How often the horizon may move during one retention period, unless it would then move less often than once a week.

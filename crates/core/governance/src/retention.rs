@@ -8,7 +8,8 @@
 //! both show that the horizon has outlived the period. The horizon moves only once the nodes that agree could [continue and recover the
 //! network](crate::gate::Gate::may_delete), and these are at least two.
 //!
-//! A leader whose clock is behind gives new blocks early times. Each node that sees this reports it, and then keeps all blocks longer by a *margin*.
+//! A leader whose clock is behind gives new blocks early times. A node that sees this reports it, and all then keep blocks longer by a *margin*.
+//! Co-signers refuse such blocks, so a network that must tolerate liars accepts no such report.
 //!
 //! A node signs each report, and each must advance something. A replay therefore causes no transaction.
 
@@ -20,7 +21,9 @@ use synod_misbehaviour::Statement;
 use synod_types::{Digest, Encode, Encoder, LogIndex, NodeId, Seqno, Time};
 
 use crate::context::Work;
-use crate::entries::{Deletion, Horizon, HorizonMove, NodeEntry, Readiness, Retention, RetentionStep};
+use crate::entries::{
+    Deletion, Horizon, HorizonMove, NodeEntry, Readiness, Retention, RetentionDecision, RetentionStep,
+};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::limits::UNREPORTED_LAG_SECONDS_MAX;
@@ -157,7 +160,7 @@ impl Tables<'_> {
         {
             return Ok(Some(RetentionTask::Delete(moved)));
         }
-        let Some(retention) = self.retention_for(node)? else { return Ok(None) };
+        let Some((retention, _)) = self.decided_retention()? else { return Ok(None) };
         if !self.may_move_horizon(node, time)? {
             return Ok(None);
         }
@@ -173,11 +176,10 @@ impl Tables<'_> {
         })))
     }
 
-    /// The period with the margin that `node` must keep.
-    fn retention_for(&self, node: NodeId) -> Read<Option<Retention>> {
-        let own = READINESS.get(self.0, &node)?.map_or(0, |readiness| readiness.margin_seconds);
-        let common = RETENTION_DECISION.get(self.0, &())?.map_or(0, |decision| decision.margin_seconds);
-        Ok(self.retention()?.map(|retention| retention.with_margin(own.max(common))))
+    /// The period with its margin, and the decision on it.
+    fn decided_retention(&self) -> Read<Option<(Retention, RetentionDecision)>> {
+        let decided = self.retention()?.zip(RETENTION_DECISION.get(self.0, &())?);
+        Ok(decided.map(|(retention, decision)| (retention.with_margin(decision.margin_seconds), decision)))
     }
 
     /// Whether `node` may agree to a further horizon at `time`: its waiting time has ended, and so has the pause since the last move.
@@ -204,10 +206,9 @@ impl Tables<'_> {
             }
             RetentionStep::Ready { time, horizon } => self.is_ready(node, horizon, Time(time), now),
             RetentionStep::Ahead { time } => {
-                let lag = Time(time).since(now).as_secs();
-                Ok(READINESS
-                    .get(self.0, &node)?
-                    .is_some_and(|own| lag > own.margin_seconds.max(UNREPORTED_LAG_SECONDS_MAX)))
+                let Some(decision) = RETENTION_DECISION.get(self.0, &())? else { return Ok(false) };
+                let covered = decision.margin_seconds.max(UNREPORTED_LAG_SECONDS_MAX);
+                Ok(Time(time).since(now).as_secs() > covered && !self.is_cosigned()?)
             }
             RetentionStep::Deleted(deletion) => {
                 let Some(HorizonMove { horizon, .. }) = self.horizon()? else { return Ok(false) };
@@ -220,7 +221,7 @@ impl Tables<'_> {
 
     /// Whether `node` may agree to `horizon` at its `own_time`, and at the ledger's time `now`.
     fn is_ready(&self, node: NodeId, horizon: Horizon, own_time: Time, now: Time) -> Read<bool> {
-        let Some((retention, decision)) = self.retention_for(node)?.zip(RETENTION_DECISION.get(self.0, &())?) else {
+        let Some((retention, decision)) = self.decided_retention()? else {
             return Ok(false);
         };
         let earlier_time = own_time.min(now);
@@ -293,38 +294,20 @@ pub(crate) fn report(work: &mut Work<'_>, report: &RetentionReport) -> Result<()
     }
     match step {
         RetentionStep::Noticed { time } => {
-            let margin_seconds = READINESS.get(&work.tx, &node)?.map_or(0, |earlier| earlier.margin_seconds);
-            READINESS.put(&mut work.tx, &node, &Readiness { noticed_at: time, margin_seconds, next: None });
+            READINESS.put(&mut work.tx, &node, &Readiness { noticed_at: time, next: None });
         }
-        RetentionStep::Ahead { time } => raise_margin(work, node, Time(time).since(work.env.time))?,
+        RetentionStep::Ahead { time } => {
+            let decision = RETENTION_DECISION.get(&work.tx, &())?.expect("the step is due");
+            // The lag grows while the ledger's time stands still. With twice as much, a few dozen reports cover any lag.
+            let margin_seconds = 2 * Time(time).since(work.env.time).as_secs();
+            RETENTION_DECISION.put(&mut work.tx, &(), &RetentionDecision { margin_seconds, ..decision });
+        }
         RetentionStep::Ready { horizon, .. } => agree(work, node, horizon)?,
         RetentionStep::Deleted(deletion) => {
             DELETIONS.put(&mut work.tx, &node, &deletion);
             work.events.push(Event::DeletionConfirmed { node, oldest_remaining: Seqno(deletion.oldest_remaining) });
         }
     }
-    Ok(())
-}
-
-/// Notes that the ledger's time is behind the clock of `node` by this `lag`.
-fn raise_margin(work: &mut Work<'_>, node: NodeId, lag: Duration) -> Read<()> {
-    let mut all = work.tables().readiness()?;
-    let own = all.get_mut(&node).expect("a node reports a lag only after it has noticed the decision");
-    // The lag grows while the ledger's time stands still. With twice as much, even a liar can report only a few dozen times.
-    own.margin_seconds = lag.as_secs().saturating_mul(2);
-    READINESS.put(&mut work.tx, &node, own);
-
-    // One wrong clock must not delay a deletion that the other nodes could decide by themselves.
-    let gate = work.tables().gate()?;
-    let is_unavoidable = |margin: &u64| {
-        let mut others = gate.active();
-        others.retain(|other| all.get(other).is_none_or(|readiness| readiness.margin_seconds < *margin));
-        !gate.may_delete(&others)
-    };
-    let unavoidable = all.values().map(|readiness| readiness.margin_seconds).filter(is_unavoidable).max();
-    let mut decision = RETENTION_DECISION.get(&work.tx, &())?.expect("nodes have noticed it");
-    decision.margin_seconds = decision.margin_seconds.max(unavoidable.unwrap_or(0));
-    RETENTION_DECISION.put(&mut work.tx, &(), &decision);
     Ok(())
 }
 

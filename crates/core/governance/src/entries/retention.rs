@@ -54,7 +54,7 @@ record! {
         pub seqno: u64,
         /// Its time, in microseconds.
         pub time: u64,
-        /// The largest [margin](Readiness::margin_seconds) without which no horizon could have moved. Nodes that join later keep it too.
+        /// How much longer than the period nodes keep blocks, because some were written with times before those of a node's clock.
         pub margin_seconds: u64,
     }
 }
@@ -95,8 +95,6 @@ record! {
     pub struct Readiness {
         /// When it has noticed the decision, in microseconds of its own clock.
         pub noticed_at: u64,
-        /// How much longer than the period it keeps blocks, because some had times before those of its own clock.
-        pub margin_seconds: u64,
         /// The next horizon to which it agrees.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub next: Option<Horizon>,

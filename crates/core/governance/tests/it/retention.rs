@@ -98,7 +98,7 @@ fn report_lag(world: &mut World, node: u64, own_day: u64) -> Result<(), Refused>
     report(world, node, RetentionStep::Ahead { time: day(own_day).0 })
 }
 
-fn common_margin(world: &World) -> u64 {
+fn margin(world: &World) -> u64 {
     world.tables().retention_status().unwrap().unwrap().margin_seconds
 }
 
@@ -110,7 +110,7 @@ fn blocks_with_early_times_are_kept_longer() {
     report_lag(&mut world, 2, 210).unwrap();
     assert_eq!(report_lag(&mut world, 2, 220), Err(Refused::NotDue), "the margin covers it");
     report_lag(&mut world, 2, 230).unwrap();
-    assert_eq!(common_margin(&world), 60 * DAY);
+    assert_eq!(margin(&world), 60 * DAY);
 
     world.time = day(419);
     for node in 1..=2 {
@@ -122,19 +122,20 @@ fn blocks_with_early_times_are_kept_longer() {
 }
 
 #[test]
-fn one_fast_clock_delays_only_its_own_node() {
+fn one_witness_suffices_for_a_margin_and_a_new_decision_resets_it() {
     let mut world = decided("abc");
     report_lag(&mut world, 3, 3_000).unwrap();
-    assert_eq!(common_margin(&world), 0);
     world.time = day(214);
-    assert_eq!(agree(&mut world, 3, 214, block(50)), Err(Refused::NotDue));
-    (1..=2).for_each(|node| agree(&mut world, node, 214, block(50)).unwrap());
-    assert_eq!(horizon(&world), Some(50));
-
-    report_lag(&mut world, 2, 215).unwrap();
-    assert_eq!(common_margin(&world), 2 * DAY, "the lesser of two witnesses");
+    assert_eq!(agree(&mut world, 1, 214, block(10)), Err(Refused::NotDue));
     decide(&mut world, Some(Retention { period_seconds: 161 * DAY, ..RETENTION }));
-    assert_eq!(common_margin(&world), 0);
+    assert_eq!(margin(&world), 0);
+}
+
+#[test]
+fn no_liar_among_cosigners_can_delay_a_deletion() {
+    let mut world = World::of(&Constitution { protocol: Some(PROTOCOL_7), cosigning: Some(true), ..network("abcd") });
+    decide(&mut world, Some(RETENTION));
+    assert_eq!(report_lag(&mut world, 3, 3_000), Err(Refused::NotDue));
 }
 
 #[test]

@@ -79,9 +79,12 @@ impl Retainer {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let run = move || {
             let mut pause = LOOK_INTERVAL;
-            loop {
+            for round in 0_u64.. {
                 thread::sleep(pause);
-                self.compare_clocks();
+                // A node has one request of its own at a time, and a leader may refuse either kind again and again.
+                if round.is_multiple_of(2) {
+                    self.compare_clocks();
+                }
                 match runtime.block_on(self.next_step()) {
                     Ok(step) => {
                         step.into_iter().for_each(|step| self.enclave.report_retention(step));
