@@ -117,12 +117,13 @@ impl<'f> SealedFile<'f> {
         if range.end - range.start > PART_BYTES || range.end > self.whole.size {
             return Ok(());
         }
-        let own = self.read_unchanged(range)?;
+        let own = self.read_unchanged(range.clone())?;
         if has_content(target, name, &own)? {
             return Ok(());
         }
-        // The stored bytes may be the right ones.
-        if self.trailer_check().is_some() && check_file(self.files, self.whole.number)? != Some(true) {
+        // The stored bytes may be the right ones, and the node's disk may have returned wrong ones always or once.
+        let is_sound = self.trailer_check().is_none() || check_file(self.files, self.whole.number)? == Some(true);
+        if !is_sound || self.read_unchanged(range)? != own {
             return Err(io::Error::other(Damaged));
         }
         target.write(name, own)
