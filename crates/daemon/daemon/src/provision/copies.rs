@@ -135,6 +135,14 @@ impl Copier<'_> {
         let first_kept = host.gap().map(|gap| gap.end()).or(host.deleted_end()).unwrap_or(LogIndex(2));
         let after = if need == Need::Keys { absence.snapshot } else { LogIndex(0) };
         self.node.ask_for_replacement(&mut absence, &stored_ledger(host), first_kept, after, &self.provision.keys);
+        if self.copy_replacement(absence.clone(), host).await? {
+            return Ok(true);
+        }
+        Ok(absence.do_without_uncommitted_record(&stored_ledger(host)) && self.copy_replacement(absence, host).await?)
+    }
+
+    /// Asks for a copy that leaves a gap, and then for one that overlaps the node's ledger. Returns whether it has stored one.
+    async fn copy_replacement(&self, mut absence: Absence, host: &mut Host) -> Result<bool, Failure> {
         if absence.may_leave_gap
             && self.copy_from_any(absence.clone(), Purpose::Replacement, COPY_TIME_MAX, host).await?
         {
