@@ -208,7 +208,7 @@ impl Tables<'_> {
             RetentionStep::Ahead { time } => {
                 let Some(decision) = RETENTION_DECISION.get(self.0, &())? else { return Ok(false) };
                 let covered = decision.margin_seconds.max(UNREPORTED_LAG_SECONDS_MAX);
-                Ok(Time(time).since(now).as_secs() > covered && !self.is_cosigned()?)
+                Ok(Time(time).since(now).as_secs() > covered && self.gate()?.liars_tolerated() == 0)
             }
             RetentionStep::Deleted(deletion) => {
                 let Some(HorizonMove { horizon, .. }) = self.horizon()? else { return Ok(false) };

@@ -87,7 +87,7 @@ impl Gate {
     }
 
     /// How many co-signers may lie without stopping the network, while all others run.
-    pub(super) fn liars_tolerated(&self) -> usize {
+    pub(crate) fn liars_tolerated(&self) -> usize {
         if !self.is_cosigned || !self.has(Feature::Turns) {
             return 0;
         }
