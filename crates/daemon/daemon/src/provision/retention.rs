@@ -79,10 +79,12 @@ impl Retainer {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let run = move || {
             let mut pause = LOOK_INTERVAL;
-            for round in 0_u64.. {
+            let mut is_turn_of_clocks = false;
+            loop {
                 thread::sleep(pause);
                 // A node has one request of its own at a time, and a leader may refuse either kind again and again.
-                if round.is_multiple_of(2) {
+                is_turn_of_clocks = !is_turn_of_clocks;
+                if is_turn_of_clocks {
                     self.compare_clocks();
                 }
                 match runtime.block_on(self.next_step()) {
