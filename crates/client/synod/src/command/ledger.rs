@@ -96,6 +96,12 @@ fn warn_of_damaged_files(store: &LedgerStore, has_deleted_part: bool) -> Option<
             "hint: in a backup, remove the file and back up again; on a node, check the disk, and see whether its peers have intact files"
         );
     }
+    if has_deleted_part && trailers::has_intact_snapshot(store, &damaged).is_ok_and(|has_one| !has_one) {
+        eprintln!(
+            "warning: this copy has neither the oldest blocks nor an intact snapshot, so it cannot recover the network"
+        );
+        eprintln!("hint: an auditor needs no snapshot; for a recovery, back a node up again without --ledger-only");
+    }
     Some(damaged)
 }
 

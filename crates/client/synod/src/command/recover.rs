@@ -239,7 +239,7 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     let (dir, last, time) = (newest.dir.display(), newest.last, events::time(newest.time));
     output::text(&format!("{dir} is the newest copy: it ends with transaction {last} of {time}\n"))?;
     newest.mention_unverified_part();
-    eprintln!("transactions after it are lost; a client with a receipt for one can name it");
+    eprintln!("transactions after {last} are lost; a client with a receipt for one can name it");
     eprintln!(
         "hint: let members approve {}: synod recover approve; {needed} of {holders} organisations must add their shares",
         args.out.display()

@@ -4,8 +4,8 @@ use std::io::{self, ErrorKind};
 use std::ops::Range;
 
 use bytes::Bytes;
-use synod_daemon::ledger_files::LedgerStore;
 use synod_daemon::ledger_files::versions::{PART_BYTES, end_of};
+use synod_daemon::ledger_files::{LedgerStore, shared_snapshots};
 use synod_host::SealedKind;
 use synod_types::boundary::SealedFiles;
 use synod_types::trailer::TrailerCheck;
@@ -32,6 +32,15 @@ pub fn damaged_files(store: &LedgerStore, has_deleted_part: bool) -> io::Result<
     }
     damaged.sort();
     Ok(damaged)
+}
+
+/// Whether `store` has a snapshot that a recovery could use, besides the `damaged` files.
+///
+/// # Errors
+/// If a snapshot is unreadable.
+pub fn has_intact_snapshot(store: &LedgerStore, damaged: &[String]) -> io::Result<bool> {
+    let shared = shared_snapshots(store.sealed(SealedKind::Snapshot)?)?;
+    Ok(shared.iter().any(|index| !damaged.contains(&SealedKind::Snapshot.file_name(index.0))))
 }
 
 /// Whether the file with this `number` matches its trailer; `None` if it has none.

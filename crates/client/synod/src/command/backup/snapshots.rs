@@ -131,7 +131,8 @@ impl CopiedSnapshots {
         }
         snapshots.retain(|index| *index < end);
         self.damaged = without_trailer(node, &snapshots).map_err(|error| not_copied(target, &error))?;
-        if !self.damaged.is_empty() {
+        snapshots.retain(|index| !self.damaged.contains(&SealedKind::Snapshot.file_name(index.0)));
+        if snapshots.is_empty() && !self.damaged.is_empty() {
             return Ok(());
         }
         let spinner = output::spinner("copying the snapshots and the history");
@@ -143,8 +144,8 @@ impl CopiedSnapshots {
         let copied =
             copy_generation(node, target, snapshots, &mut progress).map_err(|error| not_copied(target, &error))?;
         self.newest = copied.snapshots().last().copied().map(LogIndex);
-        self.is_current = self.newest.is_some() && copied.damaged.is_empty();
-        self.damaged = copied.damaged;
+        self.damaged.extend(copied.damaged);
+        self.is_current = self.newest.is_some() && self.damaged.is_empty();
         Ok(())
     }
 

@@ -133,7 +133,9 @@ fn a_copy_follows_no_deletion_with_a_damaged_file() {
                 damage(&mut content);
                 fs::write(node.path().join(&name), content).unwrap();
                 let node_files = LedgerStore::open(node.path()).unwrap();
-                assert_eq!(trailers::damaged_files(&node_files, true).unwrap(), [name.as_str()]);
+                let damaged = trailers::damaged_files(&node_files, true).unwrap();
+                assert_eq!(damaged, [name.as_str()]);
+                assert_eq!(trailers::has_intact_snapshot(&node_files, &damaged).unwrap(), name.starts_with("history"));
 
                 let report = run_into(folder, node.path()).unwrap();
                 assert!(report.deleted.is_postponed && !report.is_complete(), "{name}");
@@ -145,6 +147,18 @@ fn a_copy_follows_no_deletion_with_a_damaged_file() {
             });
         }
     }
+}
+
+#[test]
+fn a_truncated_snapshot_keeps_no_other_one_out_of_a_copy() {
+    let node = Ledger::new().node(&[1, 6, 12, 18]);
+    let path = |index| node.path().join(SealedKind::Snapshot.file_name(index));
+    let intact = fs::read(path(15)).unwrap();
+    fs::write(path(16), &intact[..intact.len() - 1]).unwrap();
+    in_both_places(|folder| {
+        assert!(!run_into(folder, node.path()).unwrap().is_complete());
+        assert_eq!(shared_snapshots(open(folder).sealed(SealedKind::Snapshot).unwrap()).unwrap(), [LogIndex(15)]);
+    });
 }
 
 #[test]
