@@ -584,7 +584,7 @@ impl Node {
 
     fn on_ledger_read(&mut self, now: Time, ticket: Ticket, records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>) {
         if self.reads.is_searching(ticket) {
-            return self.reads.continue_search(now, &mut self.cx, records.unwrap_or_default());
+            return self.reads.continue_search(now, &mut self.cx, records);
         }
         if let Some(from) = self.reads.end_for_peer(ticket) {
             let records = records.unwrap_or_default();

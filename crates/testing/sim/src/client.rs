@@ -360,7 +360,9 @@ impl World {
             (Session::Certificate(txid), Ok(QueryAnswer::Certificate(proof))) => {
                 self.check_certificate(node, txid, &proof)?;
             }
-            (Session::Receipt(txid), Ok(QueryAnswer::Archived(upto))) if txid.seqno <= upto.seqno => {
+            (Session::Receipt(txid) | Session::Certificate(txid), Ok(QueryAnswer::Archived(upto)))
+                if txid.seqno <= upto.seqno =>
+            {
                 self.probes.receipts_archived += 1;
             }
             // The transaction is an application's, and only its actor gets the receipt.

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use synod_ledger::{BlockHeader, BlockKind, Certificate, RootProof, SealedBlock, TREES_MAX};
-use synod_types::boundary::{EntryKind, LedgerRange, LogRecord, Ticket};
-use synod_types::{Decode, Digest, Encode, LogIndex, Seqno, Time, Untrusted};
+use synod_types::boundary::{EntryKind, LedgerRange, LogRecord, ReadFailed, Ticket};
+use synod_types::{Decode, Digest, Encode, LogIndex, Seqno, Time, TxId, Untrusted};
 
 use crate::context::Context;
 use crate::event::Action;
@@ -97,11 +97,23 @@ impl Reads {
         self.searches.running.as_ref().is_some_and(|(own, _)| *own == ticket)
     }
 
-    /// Continues the search with the `records` of its read; none if that has failed.
-    pub fn continue_search(&mut self, now: Time, cx: &mut Context, records: Vec<Untrusted<LogRecord>>) {
+    /// Continues the search with the `records` of its read.
+    pub fn continue_search(
+        &mut self,
+        now: Time,
+        cx: &mut Context,
+        records: Result<Vec<Untrusted<LogRecord>>, ReadFailed>,
+    ) {
         let Some((_, mut search)) = self.searches.running.take() else { return };
+        if let Err(ReadFailed::Archived(upto)) = records
+            && let Some(view) = cx.log().history.view(upto)
+        {
+            let result = Ok(QueryAnswer::Archived(TxId::new(view, upto)));
+            cx.emit(Action::Answer { token: search.wanted.token, result });
+            return self.begin_search(cx);
+        }
         let committed = cx.log().chain.committed();
-        let result = match (search.read(records, &committed.certification), search.found) {
+        let result = match (search.read(records.unwrap_or_default(), &committed.certification), search.found) {
             (Ok(Some(proof)), _) => Ok(QueryAnswer::Certificate(Bytes::from(proof.to_bytes()))),
             (Err(refusal), _) => Err(refusal),
             _ if now >= search.wanted.deadline => Err(Refusal::TooManyPending),

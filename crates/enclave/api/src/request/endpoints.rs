@@ -198,8 +198,13 @@ impl Exchange {
         if ordinary.reply.status != 200 {
             return Ok(ordinary);
         }
-        let proof = match self.connection.service.node.query(Query::Certificate(txid), self.kept.clone()).await? {
+        let service = &self.connection.service;
+        let query = Query::Certificate(txid);
+        let proof = match service.node.query(query, self.kept.clone()).await? {
             QueryAnswer::Certificate(proof) => RootProof::from_bytes(&proof).ok(),
+            gone @ (QueryAnswer::Archived(_) | QueryAnswer::Deleted { .. }) => {
+                return Ok(queries::response(service, self.actor.id, query, gone).await);
+            }
             _ => None,
         };
         let proof = proof.ok_or_else(|| Failure::internal("the node returned no certificate"))?;

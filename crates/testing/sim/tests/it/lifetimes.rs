@@ -37,6 +37,14 @@ fn drawn_lifetimes_keep_all_promises() {
     }
 }
 
+/// The only node has archived a co-signed block, and its archive is offline.
+#[test]
+fn an_archived_certificate_does_not_count_as_damaged() {
+    let mut lifetime = Lifetime::draw(706);
+    lifetime.operations.truncate(20);
+    assert!(run(&lifetime).receipts_archived > 0);
+}
+
 #[test]
 fn drawn_lifetimes_with_a_vault_keep_all_promises() {
     for seed in seeds_of_ci("vault") {
