@@ -40,8 +40,7 @@ fn drawn_lifetimes_keep_all_promises() {
 /// The only node has archived a co-signed block, and its archive is offline.
 #[test]
 fn an_archived_certificate_does_not_count_as_damaged() {
-    let mut lifetime = Lifetime::draw(706);
-    lifetime.operations.truncate(20);
+    let lifetime = with_operations(706, "remove-node:0,remove-node:4,remove-node:0,archive:0");
     assert!(run(&lifetime).receipts_archived > 0);
 }
 
