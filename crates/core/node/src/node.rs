@@ -4,6 +4,7 @@
 //! Only this module and its children can reach the fields of a node.
 
 mod broadcast;
+mod claims;
 mod clients;
 mod commit;
 mod follower;
@@ -118,10 +119,12 @@ enum Timer {
     Review,
     /// A turn ends, a message is late, or a certificate must be recorded: see [`crate::commit_rule`].
     CommitRule,
+    /// A new node believes a claim that no peer has put in doubt: see [`crate::commit_rule::witnesses`].
+    HeldClaim,
 }
 
 impl Timer {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Consensus,
         Self::CloseBlock,
         Self::BeginEpoch,
@@ -131,6 +134,7 @@ impl Timer {
         Self::AnnounceSynced,
         Self::Review,
         Self::CommitRule,
+        Self::HeldClaim,
     ];
 }
 
@@ -230,6 +234,9 @@ impl Node {
         match timer {
             Timer::Consensus => match self.cx.engine() {
                 Engine::Idle => None,
+                Engine::Resuming { resuming, .. } if self.commit_rule.witnesses.holds_rollback() => {
+                    Some(resuming.asks_at())
+                }
                 Engine::Resuming { resuming, .. } => Some(resuming.wakes_at()),
                 Engine::Running(consensus) => consensus.poll_timeout(),
             },
@@ -240,6 +247,7 @@ impl Node {
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.cx.log().synced.announce_at(),
             Timer::CommitRule => self.commit_rule.deadline(&self.cx, self.leader.is_sealing()),
+            Timer::HeldClaim => self.commit_rule.witnesses.deadline(&self.cx),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)
@@ -388,7 +396,9 @@ impl Node {
             self.ask_all();
         }
         self.drain_effects(now);
-        for timer in [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced, Timer::Review] {
+        for timer in
+            [Timer::OldKeys, Timer::ExpireRequests, Timer::Stop, Timer::AnnounceSynced, Timer::Review, Timer::HeldClaim]
+        {
             if self.deadline(timer).is_some_and(|at| at <= now) {
                 self.on_timer(now, timer);
             }
@@ -411,6 +421,7 @@ impl Node {
                 self.cx.repeat_copies(now);
             }
             Timer::Review => self.review(now),
+            Timer::HeldClaim => self.decide_held_claims(now),
         }
     }
 

@@ -67,6 +67,10 @@ pub enum PeerMessage {
     },
     /// Notifies a node of its removal. Its slot is never used again.
     Removed,
+    /// A new node asks whether its peers may lie: see the module `commit_rule::witnesses`. A program without protocol 7 drops this.
+    AskIfCosigned,
+    /// The answer to [`PeerMessage::AskIfCosigned`], if the network is co-signed. Otherwise there is none.
+    Cosigned,
     /// Asks for the session keys with this check value, to check a block.
     RequestKeys(Digest),
     /// The answer to [`PeerMessage::RequestKeys`].
@@ -264,6 +268,8 @@ impl PeerMessage {
                 }
             }
             Self::Removed => 6u8.encode(out),
+            Self::AskIfCosigned => 30u8.encode(out),
+            Self::Cosigned => 31u8.encode(out),
             Self::RequestKeys(check) => {
                 7u8.encode(out);
                 check.encode(out);
@@ -392,6 +398,8 @@ impl PeerMessage {
                 },
             },
             6 => Self::Removed,
+            30 => Self::AskIfCosigned,
+            31 => Self::Cosigned,
             7 => Self::RequestKeys(Digest::decode(&mut input)?),
             8 => {
                 let at = input.reading("session keys").clone();
@@ -637,6 +645,8 @@ mod tests {
                 continuous: Some(Prefix { seqno: Seqno(8), salt: [2; 32] }),
             },
             PeerMessage::Removed,
+            PeerMessage::AskIfCosigned,
+            PeerMessage::Cosigned,
             PeerMessage::HostTime(Time(99)),
             PeerMessage::Copies(Copies { lacks_records: true, ..Copies::default() }),
             PeerMessage::RequestKeys(Digest([4; 32])),

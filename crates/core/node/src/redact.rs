@@ -125,6 +125,8 @@ impl fmt::Debug for PeerMessage {
                 f.debug_tuple("Remembered").field(promise).field(known_nodes).finish()
             }
             Self::Removed => f.write_str("Removed"),
+            Self::AskIfCosigned => f.write_str("AskIfCosigned"),
+            Self::Cosigned => f.write_str("Cosigned"),
             Self::RequestKeys(check) => f.debug_tuple("RequestKeys").field(check).finish(),
             Self::RequestShare(_) => f.write_str("RequestShare"),
             Self::Share(_) => f.write_str("Share"),

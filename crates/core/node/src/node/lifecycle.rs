@@ -15,7 +15,7 @@ use crate::types::{Refusal, StopReason};
 
 impl Node {
     pub(super) fn resume_if_confirmed(&mut self, now: Time) {
-        if self.stopped {
+        if self.stopped || self.commit_rule.witnesses.holds_rollback() {
             return;
         }
         let Some(unconfirmed_peers) = self.cx.start_engine_if_confirmed(now) else { return };

@@ -8,8 +8,8 @@ use synod_types::{LogIndex, NodeId, Time, Untrusted};
 
 use crate::clocks::ClockReport;
 use crate::commit_rule::steps::Driver as _;
-use crate::commit_rule::witnesses::Claim;
-use crate::event::{Action, Report};
+use crate::commit_rule::witnesses::{self, Claim};
+use crate::event::Action;
 use crate::key_manager::KeysReceived;
 use crate::log::synced::ANNOUNCE_DELAY;
 use crate::membership;
@@ -51,8 +51,9 @@ impl Node {
         }
         let is_unconfirmed = self.promises.is_unconfirmed(peer);
         let awaits_confirmations = !self.promises.may_cosign() && self.cx.takes(Precaution::ConfirmDiskByQuorum);
+        let holds_claim = self.commit_rule.witnesses.holds_claim();
         // This must be the first message on a new channel: the peer has seen nothing yet of this node since its start.
-        if self.promises.unconfirmed_peers.is_none() || is_unconfirmed || awaits_confirmations {
+        if self.promises.unconfirmed_peers.is_none() || is_unconfirmed || awaits_confirmations || holds_claim {
             self.cx.send(peer, &PeerMessage::Resume);
         }
         // This precedes the answer for which a starting peer waits, so that it corrects its time before it leads or votes.
@@ -168,8 +169,10 @@ impl Node {
                 }
             }
             PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
-            PeerMessage::Removed if !self.commit_rule.witnesses.confirm_claim(&self.cx, from, Claim::Removed) => {}
-            PeerMessage::Removed => self.leave(),
+            PeerMessage::Removed => self.on_claim(now, from, Claim::Removed),
+            PeerMessage::AskIfCosigned if !witnesses::is_network_cosigned(&self.cx) => {}
+            PeerMessage::AskIfCosigned => self.cx.send(from, &PeerMessage::Cosigned),
+            PeerMessage::Cosigned => self.on_cosigned(),
             PeerMessage::RequestKeys(check) => self.keys.on_request_keys(now, &mut self.cx, from, check),
             PeerMessage::Keys(keys) => {
                 if let Some(KeysReceived { round, from, message }) = self.keys.on_keys(now, &mut self.cx, from, keys) {
@@ -249,23 +252,13 @@ impl Node {
         } else {
             Ok(())
         };
-        match checked {
-            Err(_) if !self.commit_rule.witnesses.confirm_claim(&self.cx, from, Claim::RolledBack) => {
-                self.report_dispute(from)
-            }
-            Err(reason) => self.stop(reason),
-            // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
-            Ok(()) if was_unconfirmed && !self.promises.is_unconfirmed(from) => self.announce_to(&[from]),
-            Ok(()) => {}
+        if let Err(reason) = checked {
+            return self.on_claim(now, from, Claim::RolledBack(reason));
         }
-    }
-
-    /// A wiped node may know none of its witnesses. It must not stop on their word: that is final, and one liar could pose as all
-    /// of them. So the operator decides.
-    fn report_dispute(&mut self, witness: NodeId) {
-        if !self.promises.is_dispute_reported {
-            self.promises.is_dispute_reported = true;
-            self.cx.emit(Action::Report(Report::DiskDisputed { witness }));
+        self.ask_for_commit_rule(from);
+        // An unlisted peer stays unconfirmed, and could mistake this for a memory from before this node's start.
+        if was_unconfirmed && !self.promises.is_unconfirmed(from) {
+            self.announce_to(&[from]);
         }
     }
 

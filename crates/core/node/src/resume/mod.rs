@@ -296,6 +296,11 @@ impl Resuming {
         due
     }
 
+    /// When to repeat the question.
+    pub const fn asks_at(&self) -> Time {
+        self.ask_at
+    }
+
     /// When to check again: to repeat the question, or to continue without the last answers.
     pub fn wakes_at(&self) -> Time {
         self.quorum_at.map_or(self.ask_at, |at| self.ask_at.min(at.after(LAST_ANSWERS_WAIT)))

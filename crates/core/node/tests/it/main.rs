@@ -6,6 +6,7 @@
 mod added_adapters;
 mod block_interval;
 mod certified_snapshots;
+mod claims;
 mod clocks;
 mod cosigning;
 mod departures;

@@ -118,7 +118,7 @@ impl Alter for PeerMessage {
                     *self = altered;
                 }
             }
-            Self::Resume | Self::Removed => {}
+            Self::Resume | Self::Removed | Self::AskIfCosigned | Self::Cosigned => {}
         }
     }
 }
