@@ -159,6 +159,9 @@ impl Node {
             return;
         }
         self.advance(now);
+        if self.stopped {
+            return;
+        }
         match event {
             Event::PeerAuthenticated { peer, key } => self.cx.note_peer_key(peer, key),
             Event::PeerProtocol { peer, protocol } => self.cx.note_peer_protocol(peer, protocol),
@@ -247,7 +250,7 @@ impl Node {
             Timer::Stop => self.stopping.map(|(at, _)| at),
             Timer::AnnounceSynced => self.cx.log().synced.announce_at(),
             Timer::CommitRule => self.commit_rule.deadline(&self.cx, self.leader.is_sealing()),
-            Timer::HeldClaim => self.commit_rule.witnesses.deadline(&self.cx),
+            Timer::HeldClaim => self.commit_rule.witnesses.deadline(),
             Timer::Review => self
                 .accountability
                 .review_at(&self.cx)

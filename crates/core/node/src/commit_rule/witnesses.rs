@@ -3,10 +3,11 @@
 //! # A new node does not know the rule
 //! Members may have switched co-signatures on after the founding. A node whose log ends before its own admission cannot see that. So it
 //! holds a claim for [`CLAIM_WAIT`], and asks the peers that do not support the claim whether the network is co-signed. If one says so,
-//! the node believes no claim until its log shows the co-signers or its own slot.
+//! the node gives the claim up. It then believes no claim about its disk until its log shows the co-signers or its own slot. A removal can
+//! become true at any time, so the node asks again for each claim of that.
 //!
-//! That answer needs no proof. Without co-signatures, no peer lies. With them, a false answer only keeps a wiped node from stopping:
-//! the peers that remember it still do not confirm its disk.
+//! The answer needs no proof. A false one comes from a liar, or from a peer that has missed a switch back. It keeps a removed node from
+//! leaving, and a wiped one from stopping. But the peers that remember the wiped node still do not confirm its disk.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -47,8 +48,8 @@ pub enum Verdict {
 pub struct Witnesses {
     of_removal: Testimony,
     of_rollback: Testimony,
-    /// Whether a peer has said that the network is co-signed.
-    is_warned: bool,
+    /// Whether this node has given up a claim about its disk, because a peer has called the network co-signed.
+    doubts_rollbacks: bool,
 }
 
 /// What peers have said for one kind of claim.
@@ -68,13 +69,6 @@ pub struct HeldClaim {
     until: Time,
 }
 
-impl HeldClaim {
-    /// A node need not wait any longer once its log has reached its admission.
-    fn due_at(&self, cx: &Context) -> Time {
-        if cx.log().seals.key_history.had_slot(cx.id()) { Time(0) } else { self.until }
-    }
-}
-
 impl Witnesses {
     /// Notes the `claim` of `peer`. It is believed if a third of the co-signers have made it, or if the node knows that there are none.
     ///
@@ -90,7 +84,7 @@ impl Witnesses {
         let Some(cosigners) = cx.log().chain.committed().certification.cosigners() else {
             return match testimony.held {
                 _ if !is_new => Verdict::Believed,
-                _ if self.is_warned => Verdict::Doubted,
+                _ if self.doubts_rollbacks && matches!(claim, Claim::RolledBack(_)) => Verdict::Doubted,
                 Some(_) => Verdict::Repeated,
                 None => {
                     testimony.held = Some(HeldClaim { witness: peer, claim, until: now.after(CLAIM_WAIT) });
@@ -116,8 +110,8 @@ impl Witnesses {
     }
 
     /// When the first held claim is due, if there is one.
-    pub fn deadline(&self, cx: &Context) -> Option<Time> {
-        [self.of_removal.held, self.of_rollback.held].into_iter().flatten().map(|held| held.due_at(cx)).min()
+    pub fn deadline(&self) -> Option<Time> {
+        [self.of_removal.held, self.of_rollback.held].into_iter().flatten().map(|held| held.until).min()
     }
 
     /// Whether any claim is held.
@@ -125,16 +119,14 @@ impl Witnesses {
         self.of_removal.held.is_some() || self.holds_rollback()
     }
 
-    /// Whether a held claim says that the disk was rolled back. The node must not begin to participate then.
+    /// Whether a held claim says that the disk was rolled back. The node must not take part in consensus then.
     pub const fn holds_rollback(&self) -> bool {
         self.of_rollback.held.is_some()
     }
 
     /// Notes that a peer calls the network co-signed, and gives up the held claims. Returns the one about the disk.
-    ///
-    /// An answer to no question is ignored.
-    pub fn warn(&mut self) -> Option<HeldClaim> {
-        self.is_warned |= self.holds_claim();
+    pub const fn give_up_claims(&mut self) -> Option<HeldClaim> {
+        self.doubts_rollbacks |= self.holds_rollback();
         self.of_removal.held = None;
         self.of_rollback.held.take()
     }
@@ -143,7 +135,7 @@ impl Witnesses {
     pub fn take_due(&mut self, now: Time, cx: &Context) -> Option<(HeldClaim, Verdict)> {
         let held = [&mut self.of_removal.held, &mut self.of_rollback.held]
             .into_iter()
-            .find_map(|held| held.take_if(|held| held.due_at(cx) <= now))?;
+            .find_map(|held| held.take_if(|held| held.until <= now))?;
         let verdict = match cx.log().chain.committed().certification.cosigners() {
             Some(_) => self.hear(now, cx, held.witness, held.claim),
             None => Verdict::Believed,

@@ -22,7 +22,7 @@ impl Node {
 
     /// A peer has answered that the network is co-signed.
     pub(super) fn on_cosigned(&mut self) {
-        if let Some(held) = self.commit_rule.witnesses.warn() {
+        if let Some(held) = self.commit_rule.witnesses.give_up_claims() {
             self.report_dispute(held.witness);
         }
     }

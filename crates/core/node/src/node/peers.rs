@@ -122,6 +122,7 @@ impl Node {
                 if self.cx.has_unlisted_key(from) => {}
             PeerMessage::Synced { .. } if self.commit_rule.may_be_invented(&self.cx, from) => {}
             PeerMessage::Consensus(_) if self.cx.disk().is_absent() => {}
+            PeerMessage::Consensus(_) if self.commit_rule.witnesses.holds_rollback() => {}
             PeerMessage::Consensus(message) => self.receive_consensus(now, from, message),
             PeerMessage::Forward(requests) => self.admit_forwarded(now, from, Priority::Heavy, requests),
             PeerMessage::ForwardLight(requests) => self.admit_forwarded(now, from, Priority::Light, requests),
@@ -169,6 +170,7 @@ impl Node {
                 }
             }
             PeerMessage::Relayed(relayed) => self.on_relayed(now, from, relayed),
+            PeerMessage::Removed if self.membership.is_removed() => {}
             PeerMessage::Removed => self.on_claim(now, from, Claim::Removed),
             PeerMessage::AskIfCosigned if !witnesses::is_network_cosigned(&self.cx) => {}
             PeerMessage::AskIfCosigned => self.cx.send(from, &PeerMessage::Cosigned),

@@ -82,6 +82,43 @@ fn without_cosignatures_one_witness_keeps_a_new_node_out_and_then_stops_it() {
     assert!(matches!(reason, Some(StopReason::VoteRolledBack { witness, .. }) if witness == leader), "{reason:?}");
 }
 
+/// The node has started on the answers of the other peers. It has no ledger yet, because it has heard of no leader.
+#[test]
+fn a_new_node_takes_no_entries_after_the_claim_of_a_late_witness() {
+    let (mut cluster, leader) = with_admission(false);
+    let [rolled_back, _] = claims();
+    let witness = others(&cluster, &[leader, NEW])[0];
+    cluster.partition(&[NEW], &[witness]);
+    cluster.hides_consensus_from = Some(NEW);
+    cluster.start(NEW);
+    cluster.run_for(Duration::from_secs(2));
+    assert_eq!((cluster.status(NEW).role, cluster.entries(NEW)), (Role::Joining, 1));
+
+    cluster.deliver_message(NEW, witness, rolled_back);
+    cluster.hides_consensus_from = None;
+    cluster.reconnect();
+    cluster.run_until_down(NEW);
+    assert_eq!(cluster.entries(NEW), 1);
+    assert!(matches!(cluster.stop_reason(NEW), Some(StopReason::VoteRolledBack { .. })));
+}
+
+/// The answer of a peer that lags puts the first claim in doubt, but not the later ones.
+#[test]
+fn a_new_node_asks_again_for_each_claim_of_its_removal() {
+    let (mut cluster, leader) = with_admission(true);
+    let lagging = others(&cluster, &[leader, NEW])[0];
+    cluster.partition(&[NEW], &founders());
+    cluster.start(NEW);
+    cluster.deliver_message(NEW, leader, PeerMessage::Removed.to_bytes());
+    cluster.deliver_message(NEW, lagging, PeerMessage::Cosigned.to_bytes());
+    cluster.run_for(LONG);
+    assert_eq!(cluster.status(NEW).role, Role::Resuming);
+
+    cluster.deliver_message(NEW, leader, PeerMessage::Removed.to_bytes());
+    cluster.run_for(LONG);
+    assert_eq!(cluster.status(NEW).role, Role::Removed);
+}
+
 #[test]
 fn a_wiped_node_stops_if_all_peers_remember_it() {
     for is_switched in [false, true] {
@@ -89,12 +126,12 @@ fn a_wiped_node_stops_if_all_peers_remember_it() {
         let wiped = cluster.image(NEW);
         cluster.start(NEW);
         run_until_voter(&mut cluster, NEW);
-        check(&mut cluster, &[1, 2, 3, 4, 5], 1);
         cluster.run_for(Duration::from_secs(2));
 
         cluster.start_from(NEW, wiped).unwrap();
         cluster.run_until_down(NEW);
-        assert!(matches!(cluster.stop_reason(NEW), Some(StopReason::DiskRolledBack { .. })));
+        let reason = cluster.stop_reason(NEW);
+        assert!(matches!(reason, Some(StopReason::VoteRolledBack { node: NEW, .. })), "{reason:?}");
     }
 }
 
