@@ -4,7 +4,7 @@ pub(super) mod clocks;
 mod cosigners;
 mod damage;
 mod links;
-mod protection;
+pub(super) mod protection;
 mod protocol;
 mod retention;
 mod worker;

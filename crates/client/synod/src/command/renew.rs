@@ -71,7 +71,8 @@ fn add_decryption_key(dir: &Path) -> Result<(), Failure> {
                 file.display()
             ),
             format!(
-                "keep all older copies of that file, and restore the right one; if it is lost, run synod node renew --dir {}",
+                "a new decryption key cannot open it, so keep all older copies of that file, and restore the one with which the node last ran; \
+                 if that is lost, run synod node renew --dir {}",
                 dir.display()
             ),
         ));

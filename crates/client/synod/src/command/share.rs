@@ -178,7 +178,9 @@ fn show(args: &ShareShowArgs, json: bool) -> Result<(), Failure> {
     let Some(holder) = holder else {
         let hint = match recovery.keys.is_hybrid() && key.decryption_key().is_none() {
             true => NO_DECRYPTION_KEY,
-            false => "use the key that members registered last, and a later copy of the ledger",
+            false => {
+                "use the key that members had registered when this copy was made; a newer key needs a later copy of the ledger"
+            }
         };
         return Err(Failure::new(format!("the key {digest} opens no share of the network's last keys"), hint));
     };

@@ -151,8 +151,8 @@ pub(crate) fn refused(name: &str, error: &UnsealError) -> Failure {
         }
         UnsealError::NewerFirmware { .. } => NEWER_FIRMWARE,
         UnsealError::OtherSeed => {
-            "restore the whole platform.key: tools that convert or encrypt a key drop that block, so append it to their output; \
-             if it is lost, run synod node reseal --add-decryption-key, and then synod node renew"
+            "restore the whole platform.key: a copy from before reseal --add-decryption-key lacks that block, and tools that convert or \
+             encrypt a key drop it, so append it to their output; only if it is lost, run synod node reseal --add-decryption-key, and then synod node renew"
         }
         UnsealError::Derivation { .. } => "restart the VM; if that fails too, see the log of the host's kernel",
         _ => {

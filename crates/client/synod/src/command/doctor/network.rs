@@ -16,6 +16,7 @@ use tokio::time::timeout;
 
 use super::machine::validity;
 use super::{Finding, Outcome};
+use crate::command::node::protection::{LOST_KEY_HINT, lost_decryption_key};
 
 /// Whether a stopped node could listen, or a running one does.
 pub(super) async fn ports(config: &NodeConfig, is_running: bool) -> Vec<Finding> {
@@ -125,7 +126,10 @@ pub(super) async fn running_nodes(
         ));
         return findings;
     };
-    findings.push(match client.status(own).await {
+    let status = client.status(own).await;
+    let loss = status.as_ref().ok().and_then(lost_decryption_key);
+    findings.extend(loss.map(|loss| Finding::new("decryption key", Outcome::Warning, loss, LOST_KEY_HINT)));
+    findings.push(match status {
         Ok(status) => role(own, &status),
         Err(error) if crate::command::node::is_unknown_issuer(&error) => Finding::new(
             "node",

@@ -7,6 +7,7 @@ use synod_governance::{Action, BallotBody, Choice, Request};
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
 use crate::command::bitcoin::{warn_of_council, warn_of_vault};
+use crate::command::node::protection::{LOST_KEY_HINT, lost_decryption_key};
 use crate::command::source::warn_of_sources;
 use crate::failure::{Failure, Hint};
 use crate::output;
@@ -90,6 +91,7 @@ async fn body(
             check_settings(session, &proposal.actions).await?;
             warn_of_vault(&session.client, &signer.constitution, &proposal.actions).await;
             warn_of_shortfalls(session, &proposal.actions).await;
+            warn_of_lost_decryption_keys(session, &proposal.actions).await;
             Choice::Accept
         }
         cli::Choice::Reject => Choice::Reject,
@@ -122,6 +124,17 @@ pub async fn warn_of_shortfalls(session: &Session, actions: &[Action]) {
     let Err(GovernanceError::Refused(refusal)) = session.governance.dry_run(actions).await else { return };
     for reason in refusal.reasons.iter().filter(|reason| reason.code == "TooLittleRemains") {
         eprintln!("warning: {}\nhint: {}", reason.message, reason.hint);
+    }
+}
+
+/// Warns before a switch to hybrid keys of each node that has lost its decryption key. Only that node knows it, so the leader cannot refuse.
+pub async fn warn_of_lost_decryption_keys(session: &Session, actions: &[Action]) {
+    if !actions.iter().any(|action| matches!(action, Action::SetHybridKeys(_))) {
+        return;
+    }
+    let statuses = session.client.statuses().await;
+    for loss in statuses.iter().filter_map(|(_, status)| lost_decryption_key(status.as_ref().ok()?)) {
+        eprintln!("warning: {loss}, and a switch to hybrid keys cannot be undone\nhint: {LOST_KEY_HINT}");
     }
 }
 

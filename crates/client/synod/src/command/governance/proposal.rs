@@ -23,7 +23,7 @@ use crate::command::source::warn_of_sources;
 use crate::failure::{Failure, Hint};
 use crate::output;
 
-use super::ballot::{DO_NOT_VOTE, check_open, warn_of_shortfalls};
+use super::ballot::{DO_NOT_VOTE, check_open, warn_of_lost_decryption_keys, warn_of_shortfalls};
 use super::file;
 use super::prepared::{self, Prepared};
 use super::session::Session;
@@ -56,6 +56,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
             warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
             warn_of_sources(&signer.constitution, &body.actions);
             warn_of_shortfalls(&session, &body.actions).await;
+            warn_of_lost_decryption_keys(&session, &body.actions).await;
             session.sign(&body, &signer)?
         }
         _ => unreachable!("the command line has either"),
@@ -134,6 +135,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     let body = body(&session, path, &args.terms, &signer).await?;
     check_protocol(&session, &body.actions).await?;
     warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
+    warn_of_lost_decryption_keys(&session, &body.actions).await;
     // The signature shows that the key works and that the proposal fits. It does not leave this process.
     let size = session.sign(&body, &signer)?.len();
     let answer = match session.governance.dry_run_proposal(&body, size).await {

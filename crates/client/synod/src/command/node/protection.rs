@@ -5,6 +5,15 @@ use synod_client::NodeStatus;
 use synod_describe::protection::sentence;
 use synod_governance::protocol::Feature;
 
+/// What the operator of a node without its decryption key must do.
+pub const LOST_KEY_HINT: &str = "restore its slot.key, or run synod node renew. Under hybrid keys, \
+                                 it cannot help to restart the network until then";
+
+/// Says that the node with this `status` has lost its decryption key, if it has.
+pub fn lost_decryption_key(status: &NodeStatus) -> Option<String> {
+    status.decryption_key_lost.then(|| format!("node {} has lost its decryption key", status.id))
+}
+
 /// What the nodes report. Programs rely on the field names.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Protection {
@@ -17,13 +26,7 @@ pub struct Protection {
 impl Protection {
     /// Only a node itself knows that it has lost its decryption key, so `all` nodes are read.
     pub fn of<'s>(latest: &NodeStatus, all: impl Iterator<Item = &'s NodeStatus>) -> Self {
-        let lost = all.filter(|status| status.decryption_key_lost).map(|status| {
-            format!(
-                "node {} has lost its decryption key: restore its slot.key, or run synod node renew. Under hybrid keys, \
-                 it cannot help to restart the network until then",
-                status.id
-            )
-        });
+        let lost = all.filter_map(lost_decryption_key).map(|loss| format!("{loss}: {LOST_KEY_HINT}"));
         let missing = lost.chain(latest.encryption_keys_missing.iter().cloned()).collect();
         Self { protected_from: latest.protected_from, missing }
     }

@@ -37,6 +37,10 @@ pub fn switch(sandbox: Sandbox) -> Sandbox {
     let is_told =
         || protection(&sandbox)["missing"][0].as_str()?.starts_with("node 4 has lost its decryption key").then_some(());
     wait_until("the status names the node", is_told);
+    let dry_run = script(&sandbox, &format!("{vote} --dry-run")).succeeded().stderr;
+    assert!(dry_run.contains("warning: node 4 has lost its decryption key"), "{dry_run}");
+    let doctor = sandbox.synod(&["doctor", "--dir", sandbox.nodes[3].dir.to_str().unwrap()]).stdout;
+    assert!(doctor.contains("node 4 has lost its decryption key"), "{doctor}");
     let stopped = sandbox.stop();
     fs::write(&key_file, current_key).unwrap();
     let sandbox = stopped.resume();
