@@ -4,7 +4,6 @@
 //! Only this module and its children can reach the fields of a node.
 
 mod broadcast;
-mod claims;
 mod clients;
 mod commit;
 mod follower;
