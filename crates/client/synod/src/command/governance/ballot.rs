@@ -1,9 +1,11 @@
 //! `synod ballot submit|prepare`.
 
+use synod_client::NodeStatus;
 use synod_client::governance::{GovernanceError, Signer, check_proposal, statement};
 use synod_describe::proposal as show;
 use synod_governance::view::ProposalView;
 use synod_governance::{Action, BallotBody, Choice, Request};
+use synod_types::NodeId;
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
 use crate::command::bitcoin::{warn_of_council, warn_of_vault};
@@ -132,10 +134,22 @@ pub async fn warn_of_lost_decryption_keys(session: &Session, actions: &[Action])
     if !actions.iter().any(|action| matches!(action, Action::SetHybridKeys(_))) {
         return;
     }
-    let statuses = session.client.statuses().await;
-    for loss in statuses.iter().filter_map(|(_, status)| lost_decryption_key(status.as_ref().ok()?)) {
-        eprintln!("warning: {loss}, and a switch to hybrid keys cannot be undone\nhint: {LOST_KEY_HINT}");
+    for (node, status) in session.client.statuses().await {
+        if let Some(warning) = decryption_key_warning(node, status.ok().as_ref()) {
+            eprintln!("{warning}");
+        }
     }
+}
+
+/// The warning about a `node` with this `status`, which is `None` if it does not respond.
+fn decryption_key_warning(node: NodeId, status: Option<&NodeStatus>) -> Option<String> {
+    let (finding, hint) = match status {
+        Some(status) => (lost_decryption_key(status)?, LOST_KEY_HINT),
+        None => {
+            (format!("node {node} does not respond, and may have lost its decryption key"), "vote while all nodes run")
+        }
+    };
+    Some(format!("warning: {finding}; a switch to hybrid keys cannot be undone\nhint: {hint}"))
 }
 
 /// Checks that the proposal is open.
@@ -153,3 +167,14 @@ pub fn check_open(view: &ProposalView) -> Result<(), Failure> {
 
 /// The hint for proposals that differ from their signed form.
 pub const DO_NOT_VOTE: &str = "do not vote; check with another node, and with the proposer through another channel";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_node_may_have_lost_its_decryption_key() {
+        let warning = decryption_key_warning(NodeId(3), None).unwrap();
+        assert!(warning.starts_with("warning: node 3 does not respond"), "{warning}");
+    }
+}
