@@ -59,6 +59,11 @@ def rounded(value: float) -> str:
     return f"{float(f'{value:.2g}'):,.10g}"
 
 
+def in_words(ratio: float) -> str:
+    """How one rate compares with another."""
+    return "the same" if rounded(ratio) == "1" else f"{rounded(ratio)} times as high"
+
+
 def figure(results: Results, workload: str) -> str:
     measured = results["workloads"][workload]
     return f"{rounded(measured['p50_ms'])} ms" if workload == "one" else f"{rounded(measured['per_s'])} a second"
@@ -82,7 +87,7 @@ def manual(results: Results) -> str:
             lines.append(f"| {what} | {figure(results, name)} | `synod bench {arguments}` |")
     lines.append(f"| three idle nodes | {rounded(results['idle_percent'])} % of a core | |")
     lines += ["", "| compared with | Synod's rate is |", "|---|---|"]
-    lines += [f"| {what} | {rounded(results['ratios'][name])} times as high |" for name, what in RATIOS.items()]
+    lines += [f"| {what} | {in_words(results['ratios'][name])} |" for name, what in RATIOS.items()]
     lines += [f"\n![{title}](../images/{file})" for file, title in results["pictures"].items()]
     return "\n".join(lines) + "\n"
 
