@@ -71,6 +71,10 @@ impl Node {
     /// Passes a peer's message to the engine after checking its new entries against this node's chain. So the node
     /// never acknowledges an invalid entry.
     pub(super) fn on_consensus_message(&mut self, now: Time, from: NodeId, bytes: Untrusted<Bytes>) {
+        // The message may have waited, for example for keys, since before the claim.
+        if self.commit_rule.witnesses.holds_rollback() {
+            return;
+        }
         let Some(consensus) = self.cx.consensus() else { return };
         let is_known = !self.cx.has_unlisted_key(from);
         let is_unlisted = self.cx.is_unlisted(from);
