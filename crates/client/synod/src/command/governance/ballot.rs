@@ -4,7 +4,7 @@ use synod_client::NodeStatus;
 use synod_client::governance::{GovernanceError, Signer, check_proposal, statement};
 use synod_describe::proposal as show;
 use synod_governance::view::ProposalView;
-use synod_governance::{Action, BallotBody, Choice, Request};
+use synod_governance::{Action, BallotBody, Choice, Constitution, Request};
 use synod_types::NodeId;
 
 use crate::cli::{self, BallotCommand, BallotPrepareArgs, BallotSubmitArgs};
@@ -93,7 +93,7 @@ async fn body(
             check_settings(session, &proposal.actions).await?;
             warn_of_vault(&session.client, &signer.constitution, &proposal.actions).await;
             warn_of_shortfalls(session, &proposal.actions).await;
-            warn_of_lost_decryption_keys(session, &proposal.actions).await;
+            warn_of_lost_decryption_keys(session, &signer.constitution, &proposal.actions).await;
             Choice::Accept
         }
         cli::Choice::Reject => Choice::Reject,
@@ -130,24 +130,27 @@ pub async fn warn_of_shortfalls(session: &Session, actions: &[Action]) {
 }
 
 /// Warns before a switch to hybrid keys of each node that has lost its decryption key. Only that node knows it, so the leader cannot refuse.
-pub async fn warn_of_lost_decryption_keys(session: &Session, actions: &[Action]) {
+pub async fn warn_of_lost_decryption_keys(session: &Session, constitution: &Constitution, actions: &[Action]) {
     if !actions.iter().any(|action| matches!(action, Action::SetHybridKeys(_))) {
         return;
     }
-    for (node, status) in session.client.statuses().await {
-        if let Some(warning) = decryption_key_warning(node, status.ok().as_ref()) {
+    let statuses = session.client.statuses().await;
+    for &node in constitution.nodes.keys() {
+        let status = statuses.iter().find(|(id, _)| *id == node).and_then(|(_, status)| status.as_ref().ok());
+        if let Some(warning) = decryption_key_warning(node, status) {
             eprintln!("{warning}");
         }
     }
 }
 
-/// The warning about a `node` with this `status`, which is `None` if it does not respond.
+/// The warning about a `node` with this `status`, which is `None` if it does not respond or the network file lacks it.
 fn decryption_key_warning(node: NodeId, status: Option<&NodeStatus>) -> Option<String> {
     let (finding, hint) = match status {
         Some(status) => (lost_decryption_key(status)?, LOST_KEY_HINT),
-        None => {
-            (format!("node {node} does not respond, and may have lost its decryption key"), "vote while all nodes run")
-        }
+        None => (
+            format!("node {node} does not respond, and may have lost its decryption key"),
+            "vote while all nodes run, and list them all in the network file",
+        ),
     };
     Some(format!("warning: {finding}; a switch to hybrid keys cannot be undone\nhint: {hint}"))
 }

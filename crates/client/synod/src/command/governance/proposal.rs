@@ -56,7 +56,7 @@ async fn submit(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
             warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
             warn_of_sources(&signer.constitution, &body.actions);
             warn_of_shortfalls(&session, &body.actions).await;
-            warn_of_lost_decryption_keys(&session, &body.actions).await;
+            warn_of_lost_decryption_keys(&session, &signer.constitution, &body.actions).await;
             session.sign(&body, &signer)?
         }
         _ => unreachable!("the command line has either"),
@@ -69,6 +69,7 @@ async fn prepare(args: ProposalPrepareArgs) -> Result<(), Failure> {
     let signer = session.signer(args.out.signer.as_deref()).await?;
     let body = body(&session, &args.file, &args.terms, &signer).await?;
     warn_of_sources(&signer.constitution, &body.actions);
+    warn_of_lost_decryption_keys(&session, &signer.constitution, &body.actions).await;
     prepared::write(&args.out.out, &signer.unsigned(&body)?)
 }
 
@@ -135,7 +136,7 @@ async fn dry_run(args: ProposalSubmitArgs, json: bool) -> Result<(), Failure> {
     let body = body(&session, path, &args.terms, &signer).await?;
     check_protocol(&session, &body.actions).await?;
     warn_of_vault(&session.client, &signer.constitution, &body.actions).await;
-    warn_of_lost_decryption_keys(&session, &body.actions).await;
+    warn_of_lost_decryption_keys(&session, &signer.constitution, &body.actions).await;
     // The signature shows that the key works and that the proposal fits. It does not leave this process.
     let size = session.sign(&body, &signer)?.len();
     let answer = match session.governance.dry_run_proposal(&body, size).await {
