@@ -60,7 +60,7 @@ def lints_and_refuses_unsafe_values() -> None:
     output("helm", "lint", "--strict", CHART, "--values", Path(__file__).with_name("everything.yaml"))
     refused: list[tuple[dict[str, object], str]] = [
         ({"image": ""}, "/image"),
-        ({"image": "localhost/synod:0.3.0"}, "/image"),
+        ({"image": "localhost/synod:0.4.0"}, "/image"),
         ({"userId": 0}, "/userId"),
         ({"userId": "root"}, "/userId"),
         ({"gateway": {"service": {"sessionAffinity": "Cookie"}}}, "/gateway/service/sessionAffinity"),

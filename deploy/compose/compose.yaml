@@ -4,7 +4,7 @@ name: synod
 
 x-synod: &synod
   # Only the build that created the nodes can read their keys.
-  image: ${SYNOD_IMAGE:-localhost/synod:0.3.0}
+  image: ${SYNOD_IMAGE:-localhost/synod:0.4.0}
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

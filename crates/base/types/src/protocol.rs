@@ -186,6 +186,24 @@ features! {
         /// Members set a retention period, after which nodes delete old blocks and history.
         Retention,
     }
+    PROTOCOL_8 {
+        /// The service's signature covers what a block decides, so that it cannot be copied into another block.
+        SignedDecisions,
+        /// The service key is replaced after a node that knew it has left.
+        RetiredServiceKeys,
+        /// A request ID carries its expiry.
+        ExpiringRequestIds,
+        /// After all nodes have stopped, the network skips the views that a lost part of the ledger may have used.
+        SkippedViews,
+        /// A proposal names the settings that it replaces, and fails if they have changed.
+        PinnedSettings,
+        /// The holder of a payload removes only its own copy.
+        OwnCopies,
+        /// A reader that loses a message learns of that, as of a deletion.
+        FormerReaders,
+        /// A new network gets quotas that fit a machine, and its proposals expire.
+        FoundingDefaults,
+    }
 }
 
 impl Feature {
@@ -244,6 +262,8 @@ pub const PROTOCOL_5: u32 = 5;
 pub const PROTOCOL_6: u32 = 6;
 /// The protocol that salts the digests of private data.
 pub const PROTOCOL_7: u32 = 7;
+/// The protocol whose defaults lose nothing.
+pub const PROTOCOL_8: u32 = 8;
 
 /// The highest protocol that this program knows. New networks begin with it.
-pub const LATEST: u32 = PROTOCOL_7;
+pub const LATEST: u32 = PROTOCOL_8;

@@ -176,6 +176,7 @@ pub fn dial_name() -> ServerName<'static> {
 /// A handshake thus chooses the highest protocol that both nodes know. Nodes refuse peers that offer none of these names, so
 /// clients and peers cannot use each other's listener.
 const PEER_PROTOCOLS: [&[u8]; LATEST as usize] = [
+    b"synod-peer/5+8",
     b"synod-peer/5+7",
     b"synod-peer/5+6",
     b"synod-peer/5+5",
