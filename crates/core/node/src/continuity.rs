@@ -11,9 +11,10 @@
 //! The pause is a governance transaction, so it lasts through elections and restarts until members decide `resume_network`.
 
 use synod_governance::entries::Restart;
+use synod_governance::protocol::Feature;
 use synod_governance::{Request, Tables};
 use synod_ledger::PublicChange;
-use synod_types::{Encode, RequestId, Time};
+use synod_types::{Encode, RequestId, Seqno, Time};
 
 use crate::context::Context;
 use crate::governance::{self, Governance};
@@ -112,8 +113,8 @@ impl Continuity {
             return false;
         }
         match cx.governance().restart() {
-            Restart::Vote => is_idle && self.pause(now, cx),
-            Restart::Automatic => {
+            Restart::Vote if !has_only_genesis(cx) => is_idle && self.pause(now, cx),
+            Restart::Vote | Restart::Automatic => {
                 self.become_continuous(now, cx);
                 false
             }
@@ -146,6 +147,12 @@ impl Continuity {
         cx.propose(block);
         true
     }
+}
+
+/// Whether the network starts from the constitution that its founders have accepted, so that they need not vote on it again.
+fn has_only_genesis(cx: &Context) -> bool {
+    let last = cx.log().chain.last();
+    last.mode.has(Feature::FoundingDefaults) && last.tip.seqno == Seqno(1)
 }
 
 fn seal_pause(now: Time, cx: &mut Context) -> Position {

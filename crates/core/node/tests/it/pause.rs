@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_crypto::SALT_SIZE;
 use synod_governance::entries::{Pause, Restart};
-use synod_governance::protocol::PROTOCOL_6;
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7, PROTOCOL_8};
 use synod_governance::{Action, Request, ResumeNetwork, SetRestart};
 use synod_node::{Availability, Refusal};
 use synod_types::{Encode, NodeId};
@@ -57,6 +57,23 @@ fn applications_wait_for_the_vote() {
         decided(&mut cluster, leader, 1, resume(pause));
         check_serves(&mut cluster, 2);
     }
+}
+
+#[test]
+fn the_first_start_needs_no_vote() {
+    let founded = |nodes, protocol| {
+        Cluster::with_constitution(nodes, |constitution| {
+            constitution.protocol = Some(protocol);
+            constitution.restart = Some(Restart::Vote);
+        })
+    };
+    for nodes in [1, 3] {
+        let mut cluster = founded(nodes, PROTOCOL_8);
+        check_serves(&mut cluster, 1);
+        cluster.restart_all();
+        paused(&mut cluster);
+    }
+    paused(&mut founded(3, PROTOCOL_7));
 }
 
 #[test]
