@@ -63,7 +63,7 @@ impl<'a> ShareKeyParts<'a> {
     }
 
     /// `value` in the form that nodes of this protocol know.
-    pub(crate) fn for_protocol(value: &Blob<PUBLIC_KEY_BYTES_MAX>, protocol: u32) -> Blob<PUBLIC_KEY_BYTES_MAX> {
+    pub fn for_protocol(value: &Blob<PUBLIC_KEY_BYTES_MAX>, protocol: u32) -> Blob<PUBLIC_KEY_BYTES_MAX> {
         let known = if Feature::HybridKeys.is_in(protocol) { &value[..] } else { ShareKeyParts::of(value).classical };
         Blob::new(known.to_vec()).expect("it has not grown")
     }

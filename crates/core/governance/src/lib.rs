@@ -22,6 +22,7 @@ mod check;
 mod constitution;
 mod context;
 mod conviction;
+pub mod defaults;
 pub mod departure;
 pub mod document;
 pub mod entries;

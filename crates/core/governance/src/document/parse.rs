@@ -23,6 +23,7 @@ use crate::entries::{
 use crate::format::bounded::{Blob, List, Name};
 use crate::hybrid_keys::{EncodedEncryptionKey, ShareKeyParts};
 use crate::limits::{LIST_MAX, PUBLIC_KEY_BYTES_MAX, TCB_COMPONENTS_MAX};
+use crate::protocol::Feature;
 use crate::tables::PublicKeyDer;
 
 /// A parsed constitution document, with the location of every entry.
@@ -298,6 +299,23 @@ impl Document {
     /// Lets a new network begin with the latest protocol, unless the document names one.
     pub fn add_protocol(&mut self) {
         self.constitution.protocol.get_or_insert(crate::protocol::LATEST);
+    }
+
+    /// Fills in the [defaults](crate::defaults) of a new network with this protocol and these nodes.
+    pub fn add_defaults(&mut self) {
+        if self.constitution.has(Feature::FoundingDefaults) {
+            self.constitution.add_founding_defaults(self.constitution.voting_organisations());
+        }
+    }
+
+    /// Gives the actor `owner` this share key, if there is such an actor. Returns `false` if the document lists another key, which stays.
+    pub fn add_share_key(&mut self, owner: ActorId, public_key: &PublicKeyDer) -> bool {
+        if self.constitution.name_of(&owner).is_none() {
+            return true;
+        }
+        let protocol = self.constitution.protocol.unwrap_or(crate::protocol::LATEST);
+        let public_key = ShareKeyParts::for_protocol(public_key, protocol);
+        *self.constitution.share_keys.entry(owner).or_insert_with(|| public_key.clone()) == public_key
     }
 
     /// See [`Constitution::set_encryption_key`].
