@@ -19,6 +19,9 @@ from network import Network
 # What `synod node init` writes into node.toml while the network has no ID.
 UNKNOWN_NETWORK_ID = "0" * 64
 
+# The scenarios measure Raft at every size, and one actor writes the whole load.
+SETTINGS = f"[settings]\ncosigning = false\nstate_quota_bytes = {16 << 30}\n\n"
+
 
 @contextlib.contextmanager
 def new_network(size: int, *, settings: str, relayed: bool, keep: bool) -> Iterator[Network]:
@@ -45,7 +48,7 @@ def found(network: Network, size: int, settings: str) -> None:
         constitution += f'[[member]]\nname = "{member}"\ncertificate_file = "{member}.crt"\n\n'
         node = init_node(network, member)
         node_options += ["--node", f"node-{node}.toml"]
-    constitution += "[[adapter]]\nname = 'log'\nsettings = ''\n\n" + evm_adapter(accounts=0) + settings
+    constitution += "[[adapter]]\nname = 'log'\nsettings = ''\n\n" + evm_adapter(accounts=0) + SETTINGS + settings
     (network.folder / "constitution.toml").write_text(constitution)
 
     network.synod("identity", "new", "--name", "desk", "--issuer", "org-1", "--out", "desk")

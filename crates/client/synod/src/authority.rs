@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rustls::SignatureScheme;
 use rustls::sign::Signer;
-use synod_client::{ClientError, Identity, now};
+use synod_client::{ClientError, Identity, IdentityFiles, now};
 use synod_crypto::Certificate;
 use synod_crypto::chain::check_can_issue;
 use synod_crypto::issue::{NewLeaf, Scheme};
@@ -20,12 +20,13 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Reads PATH.crt and PATH.key.
+    /// Reads the [files](files_of) of `path`.
     ///
     /// # Errors
     /// If a file is unusable, or nodes would refuse the leaves of this certificate.
     pub fn open(path: &Path) -> Result<Self, Failure> {
-        let identity = Identity::load_pair(path).map_err(|error| {
+        let files = files_of(path);
+        let identity = Identity::load(&files.certificate, &files.key).map_err(|error| {
             if error.is_about_encryption() { error.into() } else { Failure::new(error, WITHOUT_KEY) }
         })?;
         let chain = identity.certificates().iter().map(|der| Certificate::from_der(der.to_vec()));
@@ -42,13 +43,9 @@ impl Authority {
             return Err(Failure::new(format!("the certificate of {} has expired", path.display()), hint));
         }
         let key = identity.certified_key().map_err(|error| match error {
-            ClientError::CertificatesRefused(_) => Failure::new(
-                format!(
-                    "the key {} does not match its certificate",
-                    synod_client::IdentityFiles::of(path).key.display()
-                ),
-                WITHOUT_KEY,
-            ),
+            ClientError::CertificatesRefused(_) => {
+                Failure::new(format!("the key {} does not match its certificate", files.key.display()), WITHOUT_KEY)
+            }
             ClientError::Device(error) => error.into(),
             other => Failure::new(other, WITHOUT_KEY),
         })?;
@@ -72,6 +69,20 @@ impl Authority {
         Ok([&[issued.hint("check that the authority's key may sign")?], &self.chain[..]].concat())
     }
 }
+
+/// PATH.crt and PATH.key. The key may also be in the directory [`SAFE`] beside the certificate.
+pub fn files_of(path: &Path) -> IdentityFiles {
+    let files = IdentityFiles::of(path);
+    let Some(name) = files.key.file_name() else { return files };
+    let in_safe = files.key.with_file_name(SAFE).join(name);
+    if files.key.exists() || !in_safe.exists() {
+        return files;
+    }
+    IdentityFiles { key: in_safe, ..files }
+}
+
+/// The directory in which `synod network apply` puts the keys that belong in a safe.
+pub const SAFE: &str = "safe";
 
 const SCHEMES: [(SignatureScheme, Scheme); 5] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, Scheme::P256),

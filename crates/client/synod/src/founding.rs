@@ -1,5 +1,8 @@
 //! Creates a network from a constitution file.
 
+mod chain_ids;
+pub mod share_keys;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -130,10 +133,12 @@ impl Founding {
     /// # Errors
     /// If the file is unreadable, or the constitution or a node is invalid.
     pub fn with_nodes(path: &Path, nodes: Vec<AddNode>, kits: &[AdapterKit]) -> Result<Genesis, Refused> {
-        Self::from_founders(&read(path)?, path, &certificate, nodes, kits)
+        let document = parse_founding(&read(path)?, path, &|_| Blob::default()).map_err(Refused::sorted)?;
+        with_founders(document, path, nodes, kits).map_err(Refused::sorted)
     }
 
-    /// Like [`Self::with_nodes`] for the `text` of the file. `certificate` reads the files that it names.
+    /// Like [`Self::with_nodes`] for the `text` of the file, and with the share keys from the founders' applications. `certificate`
+    /// reads the files that the text names.
     ///
     /// # Errors
     /// If the constitution or a node is invalid.
@@ -142,26 +147,44 @@ impl Founding {
         path: &Path,
         certificate: ReadCertificate<'_>,
         nodes: Vec<AddNode>,
+        public_share_keys: &BTreeMap<ActorId, PublicKeyDer>,
         kits: &[AdapterKit],
     ) -> Result<Genesis, Refused> {
-        let read = || {
-            let mut document = parse_with(text, path, certificate, &|_| Blob::default())?;
-            if document.remove_nodes() {
-                eprintln!("warning: the founders' nodes replace the [[node]] entries of {}", path.display());
-            }
-            for (slot, node) in (1..).map(NodeId).zip(nodes) {
-                document.add_founder(slot, node, now()).map_err(|problem| vec![problem])?;
-            }
-            checked(&mut document, Nodes::Real, kits)
-        };
-        read().map_err(Refused::sorted).inspect(warn_of_council)
+        let mut document = parse_with(text, path, certificate, &|_| Blob::default()).map_err(Refused::sorted)?;
+        for (owner, public_key) in public_share_keys {
+            share_keys::register(&mut document, *owner, public_key)
+                .map_err(|problem| Refused::Problems(vec![problem]))?;
+        }
+        with_founders(document, path, nodes, kits).map_err(Refused::sorted)
     }
+}
+
+/// The genesis data of the `document` from `path`, with the founders' own nodes.
+fn with_founders(
+    mut document: Document,
+    path: &Path,
+    nodes: Vec<AddNode>,
+    kits: &[AdapterKit],
+) -> Result<Genesis, Vec<Problem>> {
+    if document.remove_nodes() {
+        eprintln!("warning: the founders' nodes replace the [[node]] entries of {}", path.display());
+    }
+    for (slot, node) in (1..).map(NodeId).zip(nodes) {
+        document.add_founder(slot, node, now()).map_err(|problem| vec![problem])?;
+    }
+    let genesis = checked(&mut document, Nodes::Real, kits)?;
+    let missing = share_keys::missing(&genesis.constitution);
+    if !missing.is_empty() {
+        return Err(missing.into_iter().map(|reason| document.problem(reason)).collect());
+    }
+    warn_of_council(&genesis);
+    Ok(genesis)
 }
 
 type ReadCertificate<'r> = &'r dyn Fn(&Path) -> Result<CertificateDer, String>;
 
 /// Reads the constitution at `path`, to compare it with that of a `network`. The file may be a founding document. The constitution
-/// then has no nodes, because their keys are created with the network. Its adapters get the defaults that those of the network have.
+/// then has no nodes, because their keys are created with the network. It gets the defaults that the founding of that network has added.
 ///
 /// # Errors
 /// If the file is unreadable, or contains no constitution.
@@ -171,13 +194,21 @@ pub fn read_expected(
     kits: &[AdapterKit],
 ) -> Result<Constitution, Refused> {
     let text = read(path)?;
-    if let Ok(document) = Document::parse(&text) {
+    if let Ok(document) = Document::parse(&text)
+        && !document.constitution().nodes.is_empty()
+    {
         return Ok(document.constitution().clone());
     }
     let document = parse_founding(&text, path, &|_| Blob::default()).map_err(Refused::sorted)?;
     let mut expected = document.constitution().clone();
     expected.nodes.clear();
+    if let Some(network) = network
+        && Feature::FoundingDefaults.is_in(expected.protocol.unwrap_or(network.protocol_number()))
+    {
+        expected.add_founding_defaults(network.voting_organisations());
+    }
     let in_force: &[AdapterEntry] = network.map_or(&[], |network| &network.adapters);
+    chain_ids::copy_drawn(&mut expected.adapters, in_force);
     // From protocol 6 on, the defaults follow the protocol. Otherwise a founder could choose an older revision of an adapter unnoticed.
     let protocol_min =
         network.map(Constitution::protocol_number).filter(|number| Feature::ProtocolDefaults.is_in(*number));
@@ -192,13 +223,26 @@ pub fn read_expected(
     Ok(expected)
 }
 
-/// Parses the founding document from the file at `path`. The paths in it are relative to that file.
+/// Parses the founding document from the file at `path`. The paths in it are relative to that file. An actor that the document gives no
+/// share key gets the one in the file of its certificate.
 fn parse_founding(
     text: &str,
     path: &Path,
     node_key: &dyn Fn(NodeId) -> PublicKeyDer,
 ) -> Result<Document, Vec<Problem>> {
-    parse_with(text, path, &certificate, node_key)
+    let found = RefCell::new(BTreeMap::new());
+    let read_certificate = |file: &Path| -> Result<CertificateDer, String> {
+        let read = certificate(file)?;
+        found.borrow_mut().extend(read.actor_id().zip(share_keys::in_certificate_file(file)));
+        Ok(read)
+    };
+    let mut document = parse_with(text, path, &read_certificate, node_key)?;
+    if Feature::FoundingDefaults.is_in(document.constitution().protocol.unwrap_or(protocol::LATEST)) {
+        for (owner, public_key) in found.into_inner() {
+            document.add_share_key(owner, &public_key);
+        }
+    }
+    Ok(document)
 }
 
 fn parse_with(
@@ -228,6 +272,7 @@ fn read(path: &Path) -> Result<String, Refused> {
 /// The genesis data of this constitution, if it can found a network.
 fn checked(document: &mut Document, nodes: Nodes, kits: &[AdapterKit]) -> Result<Genesis, Vec<Problem>> {
     document.add_protocol();
+    document.add_defaults();
     let mut genesis = Genesis { constitution: document.constitution().clone(), time: now() };
     let mut problems = match nodes {
         Nodes::Real => document.genesis_writes(genesis.time).err().unwrap_or_default(),
@@ -294,6 +339,7 @@ fn check_named_actors(adapter: &AdapterEntry, constitution: &Constitution) -> Re
 /// Treats the adapters' settings like those of a proposal.
 fn prepare_adapters(genesis: &mut Genesis, kits: &[AdapterKit]) -> Result<(), GenesisRefused> {
     let protocol = genesis.constitution.protocol_number();
+    chain_ids::draw_missing(&mut genesis.constitution.adapters);
     genesis.constitution.adapters.iter_mut().try_for_each(|adapter| adapters::normalize(adapter, &[], protocol))?;
     genesis.check_adapters(kits)?;
     Ok(adapters::review(&genesis.constitution, kits)?)

@@ -39,6 +39,12 @@ pub struct NetworkApplyArgs {
     /// Use your own CA, as PATH.crt and PATH.key, instead of a new one.
     #[arg(long, value_name = "PATH")]
     pub ca: Option<PathBuf>,
+    /// Register this share key, a file from synod share new, instead of a new one.
+    #[arg(long, value_name = "FILE")]
+    pub share_key: Option<String>,
+    /// The directory for the keys that you keep offline, such as on a removable drive [default: safe in --dir].
+    #[arg(long, value_name = "DIR")]
+    pub safe: Option<PathBuf>,
     /// Apply as a participant, which has no vote, instead of a member.
     #[arg(long)]
     pub participant: bool,

@@ -15,9 +15,11 @@ use synod_governance::bounded::Name;
 use synod_governance::entries::CertificateDer;
 use synod_governance::{Action, ReplaceActor};
 
-use crate::authority::Authority;
+use super::share;
+use crate::authority::{self, Authority};
 use crate::cli::{IdentityCommand, IdentityNewArgs, IdentityRenewArgs, IdentityShowArgs};
 use crate::failure::{Failure, Hint};
+use crate::founding::share_keys;
 use crate::output;
 
 /// Creates, renews or shows a certificate.
@@ -36,8 +38,10 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     Name::new(args.name.clone()).hint("choose another name with --name")?;
     let files = IdentityFiles::of(&args.out);
     let public = if args.csr { files.key.with_extension("csr") } else { files.certificate.clone() };
+    let share_key = args.ca.then(|| files.key.with_extension("share.key"));
     // Before a key is created in an HSM.
-    if let Some(file) = [&files.key, &files.certificate, &public].into_iter().find(|file| file.exists()) {
+    let mut written = [&files.key, &files.certificate, &public].into_iter().chain(&share_key);
+    if let Some(file) = written.find(|file| file.exists()) {
         return Err(Failure::new(format!("cannot write {}: it exists", file.display()), "choose another --out"));
     }
     let authority = args.issuer.as_deref().map(Authority::open).transpose()?;
@@ -75,7 +79,15 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
         None if args.ca => vec![organisation_certificate(&key, &args.name, leaf.validity)],
         None => vec![actor_certificate(&key, &args.name, leaf.validity)],
     };
-    let text: String = chain.iter().map(Certificate::to_pem).collect();
+    let mut text: String = chain.iter().map(Certificate::to_pem).collect();
+    if let Some(file) = &share_key {
+        text += &share_keys::pem_block(&share::create(file)?);
+        eprintln!(
+            "hint: keep {} and {} in a safe: a founding registers that share key, and a recovery needs both",
+            files.key.display(),
+            file.display()
+        );
+    }
     write_both(text + &auditor_block(&key, &args.name, leaf.validity))?;
     print(&chain, json)
 }
@@ -88,7 +100,7 @@ fn auditor_block(key: &ActorKey, name: &str, validity: Validity) -> String {
 
 fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     let hint = "renew it with the tool that created it, for the same key and subject";
-    let IdentityFiles { certificate: path, key: key_file } = IdentityFiles::of(&args.path);
+    let IdentityFiles { certificate: path, key: key_file } = authority::files_of(&args.path);
     let old = synod_files::chain(&path)?.swap_remove(0);
     let key: ActorKey = synod_files::p256_key(&key_file).hint(hint)?;
     if old.spki_der() != key.verifying_key().to_spki_der() {
@@ -117,7 +129,8 @@ fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     let proposal = Proposal::text(note, action);
 
     let kept = keep_old(&path, Access::Public)?;
-    let text = new.to_pem() + &auditor_block(&key, new.common_name().unwrap_or_default(), validity);
+    let mut text = new.to_pem() + &auditor_block(&key, new.common_name().unwrap_or_default(), validity);
+    text.extend(share_keys::in_certificate_file(&path).as_ref().map(share_keys::pem_block));
     write(&path, text.as_bytes(), Access::Public)?;
     if json {
         let valid_until = new.valid_until().seconds();

@@ -60,7 +60,7 @@ impl ShareKey {
     }
 
     /// The value that members register.
-    fn public_value(&self) -> PublicKeyDer {
+    pub fn public_value(&self) -> PublicKeyDer {
         let classical = VerifyingKey::from_point(self.public_key().point()).expect("it is a point on P-256");
         ShareKeyParts::join(&classical, self.decryption_key().map(DecryptionKey::encryption_key))
     }

@@ -1,10 +1,11 @@
 //! Organisations found a network, or join one, with `synod network apply|found|invite|accept`.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use synod_e2e::{Finished, RunningNode, free_ports, shell, synod, wait_until};
 use tempfile::TempDir;
 
@@ -53,13 +54,11 @@ impl Consortium {
         wait_until(line, || (self.at(name, line).status == 0).then_some(()));
     }
 
-    /// North submits its file `proposal.toml`, and these members accept it.
-    fn decide(&self, members: &[&str]) {
-        let submitted = self.at("north", "synod proposal submit proposal.toml --json").succeeded().json();
-        let id = submitted["proposal"].as_u64().unwrap();
-        for member in members {
-            self.at(member, &format!("synod ballot submit {id} accept")).succeeded();
-        }
+    /// Lets `synod network accept` run the node.
+    fn accept_and_run(&self, name: &str, invitation: &str) -> Accepting {
+        let mut accept = Command::new(synod());
+        accept.args(["network", "accept", invitation, "--yes"]).current_dir(self.dir(name)).stderr(Stdio::null());
+        Accepting(accept.spawn().unwrap())
     }
 
     /// The checks of `synod doctor` that have this result.
@@ -88,14 +87,20 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
     all.at("north", "synod network found --name harbours ../south/*.application.toml ../east/*.application.toml")
         .succeeded();
     let asked = all.at("south", &format!("echo y | synod network accept {INVITATION} --no-run")).succeeded().stderr;
-    for shown in ["name = \"harbours\"", "\"south\"  (you)", "\"east\"", "operators can read all data"] {
+    for shown in [
+        "name = \"harbours\"",
+        "state_quota_bytes = 1073741824",
+        "proposal_expiry_seconds = 1209600",
+        "\"south\"  (you)",
+        "\"east\"",
+        "operators can read all data",
+        "one operator could forge transactions and receipts",
+    ] {
         assert!(asked.contains(shown), "{asked}");
     }
     assert_eq!(all.doctor("south", "failed"), ["peers", "peers"]);
     let mut nodes = vec![all.accept("north", INVITATION), RunningNode::start(&all.dir("south").join("node"))];
-    let mut east = Command::new(synod());
-    east.args(["network", "accept", INVITATION, "--yes"]).current_dir(all.dir("east")).stderr(Stdio::null());
-    let _east = Accepting(east.spawn().unwrap());
+    let _east = all.accept_and_run("east", INVITATION);
     wait_until("all nodes take part", || {
         let passed = all.doctor("east", "ok");
         let checks = ["key", "certificates", "ports", "peers", "clock", "node"];
@@ -114,6 +119,9 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
     let invited = all.at("south", "synod network invite ../west/west.application.toml").succeeded().stdout;
     let invitation = format!("../south/{}", invited.trim());
     all.refuses("west", &format!("synod network accept --yes {invitation}"), "add --join");
+    let replaced =
+        format!(r#"sed 's/^share_key = .*/share_key = "{}"/' {invitation} > replaced.toml"#, "5f".repeat(32));
+    all.refuses("west", &format!("{replaced}; synod network accept --yes --join replaced.toml"), "share key");
     nodes.push(all.accept("west", &format!("{invitation} --join")));
     for member in ["north", "south"] {
         all.at(member, &format!("synod ballot submit 1 accept && synod network accept {invitation}")).succeeded();
@@ -122,6 +130,7 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
         all.at("north", "synod node status | grep -E '^ *4 +follower'").status.eq(&0).then_some(())
     });
     assert_eq!(all.at("west", "synod log get --key 1").succeeded().stdout, "moored\n");
+    all.retry("west", "synod share show safe/share.key --ledger node");
     // East has not accepted the new invitation.
     all.retry("east", "synod doctor | grep 'node.toml lacks the voter 4'");
     assert!(!all.doctor("north", "warning").contains(&"peers".to_owned()));
@@ -131,6 +140,68 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
         let text = fs::read_to_string(all.0.path().join(file)).unwrap();
         assert!(!text.contains(&root) && !text.contains("PRIVATE"), "{file}");
     }
+}
+
+/// No command gets an option beyond names, addresses, paths and the consent that a terminal would ask for.
+#[test]
+fn safes_and_backups_alone_recover_a_new_network() {
+    let founders = ["north", "south", "east"];
+    let all = Consortium::of(&founders);
+    for name in founders {
+        all.at(name, &format!("mv safe ../{name}-safe")).succeeded();
+    }
+    all.at("north", "synod network found --name harbours ../*/*.application.toml").succeeded();
+    let nodes = founders.map(|name| all.accept_and_run(name, INVITATION));
+    all.retry("north", "synod log put --key 1 --message moored");
+    for name in founders {
+        all.retry(name, "synod log get --key 1 | grep -x moored");
+        all.retry(name, &format!("synod backup ../{name}-backup --node node"));
+    }
+    all.at("client", "cp ../north/network.json ../north/service.crt ../north/desk.* .").succeeded();
+    drop(nodes);
+    founders.iter().for_each(|name| fs::remove_dir_all(all.dir(name)).unwrap());
+
+    let [client, peer] = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let addresses = format!("--address {client} --client-address {client} --peer-address {peer}");
+    let rescue = |line: &str| all.at("rescue", line).succeeded();
+    rescue("synod node vouch --dir node --issuer ../north-safe/ca");
+    rescue(&format!("synod node init --dir node --name rescue --owner ../north-safe/ca.crt {addresses} > node.toml"));
+    rescue("synod recover plan --ledger ../north-backup --node node.toml --out plan.json");
+    for name in ["south", "east"] {
+        let saved = format!("--ledger ../north-backup --constitution ../{name}-backup/constitution.toml");
+        let keys = format!("--identity ../{name}-safe/ca --share-key ../{name}-safe/share.key");
+        rescue(&format!("synod recover approve plan.json {saved} {keys} --out {name}.json --yes"));
+    }
+    rescue("synod recover finish plan.json --ledger ../north-backup --dir node south.json east.json");
+    let _rescue = RunningNode::start(&all.dir("rescue").join("node"));
+
+    let file = all.dir("client").join("network.json");
+    let mut network: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    network["nodes"] = json!([{"id": 4, "url": format!("https://{client}")}]);
+    fs::write(file, network.to_string()).unwrap();
+    all.retry("client", "synod log get --key 1 | grep -x moored");
+    all.retry("client", "synod log put --key 2 --message continued");
+}
+
+#[test]
+fn the_keys_for_a_safe_are_only_there() {
+    let all = Consortium::of(&["north"]);
+    let applied = all.at("south", "synod network apply --name south --host localhost --safe ../drive").succeeded();
+    assert!(applied.stderr.contains("the safe ../drive holds your CA's key and your share key"), "{applied:?}");
+    let keys = |name: &str| all.at(name, "find . -name '*.key' | sort | xargs").succeeded().stdout;
+    assert_eq!(keys("drive"), "./ca.key ./share.key\n");
+    assert_eq!(keys("south"), "./desk.key ./node/slot.key ./platform.key\n");
+    all.at("north", "synod node vouch --dir node --issuer ca && synod identity renew ca").succeeded();
+
+    all.at("east", "synod network apply --name east --no-node --ca ../drive/ca").succeeded();
+    assert_eq!(keys("east"), "./desk.key ./safe/share.key\n");
+    all.at("west", "synod network apply --name west --no-node --share-key ../drive/share.key").succeeded();
+    assert_eq!(keys("west"), "./desk.key ./safe/ca.key\n");
+    for (safe, reason) in [("../drive", "already exists"), ("node/safe", "not apart"), (".", "not apart")] {
+        all.refuses("empty", &format!("synod network apply --name other --host localhost --safe {safe}"), reason);
+        assert_eq!(fs::read_dir(all.dir("empty")).unwrap().count(), 0);
+    }
+    assert_eq!(keys("drive"), "./ca.key ./share.key\n");
 }
 
 #[test]
@@ -160,9 +231,9 @@ fn mistakes_are_named_and_change_nothing() {
     all.refuses("empty", "synod network found --name harbours", "is not the directory of an organisation");
     all.refuses("empty", "synod network apply --name west --host https://west.example.org", "is not a host name");
     assert_eq!(fs::read_dir(all.dir("empty")).unwrap().count(), 0);
-    let key = fs::read(all.dir("north").join("ca.key")).unwrap();
+    let key = fs::read(all.dir("north").join("safe/ca.key")).unwrap();
     all.refuses("north", "synod network apply --name north --host localhost", "already exists");
-    assert_eq!(fs::read(all.dir("north").join("ca.key")).unwrap(), key);
+    assert_eq!(fs::read(all.dir("north").join("safe/ca.key")).unwrap(), key);
 
     all.at("twin", "synod network apply --name south --host localhost").succeeded();
     all.refuses(
@@ -172,6 +243,12 @@ fn mistakes_are_named_and_change_nothing() {
     );
     all.refuses("north", "synod network found --name harbours ../south/node/node.toml", "is not an application");
     all.refuses("north", "synod network invite ../east/east.application.toml", "in no network yet");
+    all.at("north", "grep -v ^share_key ../south/south.application.toml > keyless.toml").succeeded();
+    all.refuses("north", "synod network found --name harbours keyless.toml", "\"south\" has no share key");
+    let rules = "[network]\nname = 'harbours'\n[[adapter]]\nname = 'log'\nsettings = ''\n[share_keys]\n";
+    fs::write(all.dir("north").join("rules.toml"), rules).unwrap();
+    all.at("north", "sed -n s/^share_key/north/p ../east/east.application.toml >> rules.toml").succeeded();
+    all.refuses("north", "synod network found --constitution rules.toml", "differs from the one in its application");
     let repeated = "*.application.toml ../south/*.application.toml ../south/*.application.toml";
     let warnings = all.at("north", &format!("synod network found --name harbours {repeated}")).succeeded().stderr;
     assert!(warnings.contains("repeats the application of \"south\""), "{warnings}");
@@ -188,6 +265,9 @@ fn mistakes_are_named_and_change_nothing() {
     let swapped = invitation.replace(first, "\0").replace(second, first).replace('\0', second);
     fs::write(all.dir("south").join("swapped.toml"), swapped).unwrap();
     all.refuses("south", "synod network accept --yes swapped.toml", "as you have applied");
+    let swapped =
+        format!("sed 's/^\"south\" = /\"north\" = /;t;s/^\"north\" = /\"south\" = /' {INVITATION} > swapped.toml");
+    all.refuses("south", &format!("{swapped}; synod network accept --yes swapped.toml"), "share key");
     for answer in ["true", "echo n"] {
         all.refuses("south", &format!("{answer} | synod network accept {INVITATION}"), "was not accepted");
     }
@@ -212,6 +292,7 @@ fn the_recommended_constitutions_found_working_networks() {
     let examples = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../../examples/constitutions");
     let three: &[&str] = &["north", "south", "east"];
     let four: &[&str] = &["north", "south", "east", "west"];
+    let mut chain_ids = BTreeSet::new();
     for (kind, founders) in [("trial", three), ("production", four), ("custody", four)] {
         eprintln!("{kind}.toml");
         let all = Consortium::of(founders);
@@ -224,15 +305,10 @@ fn the_recommended_constitutions_found_working_networks() {
             all.retry(name, "synod constitution diff accepted-constitution.toml");
         }
 
-        if kind != "trial" {
-            all.retry("north", "synod node status 2>&1 | grep -A3 -Fx '[[action]]' > proposal.toml");
-            all.decide(three);
-        }
-        if kind == "production" {
-            let actions = r#"printf '[[action]]\naction = "set_%s"\nvalue = true\n' cosigning signed_requests"#;
-            all.at("north", &format!("{actions} > proposal.toml")).succeeded();
-            all.decide(three);
-        }
+        let ethereum = all.at("north", "synod constitution show --adapter evm").succeeded().json();
+        chain_ids.insert(ethereum["instances"][0]["chain_id"].as_u64().unwrap());
+        let in_force = all.at("north", "synod constitution show").succeeded().stdout;
+        assert_eq!(in_force.contains("\nsigned_requests = true"), kind != "trial", "{in_force}");
 
         all.retry("south", "synod log put --key 1 --message moored > txid");
         all.retry("east", "synod log get --key 1 | grep -x moored");
@@ -242,6 +318,7 @@ fn the_recommended_constitutions_found_working_networks() {
             assert!(verified.contains("co-signed by"), "{verified}");
         }
     }
+    assert!(chain_ids.len() == 3 && chain_ids.iter().all(|id| *id >= 1 << 30), "{chain_ids:?}");
 }
 
 #[test]

@@ -95,7 +95,8 @@ fn constitution(code: &str) -> String {
     let member = |name: &str| format!("[[member]]\nname = '{name}'\ncertificate_file = '{name}.crt'\n\n");
     let members: String = ORGANISATIONS[..3].iter().map(|name| member(name)).collect();
     format!(
-        "[network]\nname = 'harbour'\n\n{members}[[participant]]\nname = 'west'\ncertificate_file = 'west.crt'\n\n\
+        "[network]\nname = 'harbour'\n\n[settings]\ncosigning = false\n\n\
+         {members}[[participant]]\nname = 'west'\ncertificate_file = 'west.crt'\n\n\
          [[adapter]]\nname = 'log'\nsettings = ''\n\n[[tee]]\nplatform = 'software'\nallowed = true\n\n\
          [[code]]\nmeasurement = '{code}'\nverdict = 'approved'\nframework = '0.1'\nadapter = 'log'\n\
          adapter_version = '0.1'\nsource_commit = '07'\n"

@@ -11,12 +11,13 @@ use synod_daemon::agreed::Agreed;
 use synod_daemon::file::{Access, write};
 use synod_daemon::node_dir::SERVICE_CERTIFICATE;
 use synod_describe::evidence::{OPEN_TO_OPERATORS, is_open_to_operators};
+use synod_governance::defaults::COSIGNING_ORGANISATIONS_MIN;
 use synod_governance::document::{Document, to_toml};
 use synod_governance::protocol::Feature;
 use synod_governance::{Constitution, Role};
 use synod_types::NodeId;
 
-use super::files::Invitation;
+use super::files::{Application, Invitation};
 use super::{DESK, Home};
 use crate::cli::NetworkAcceptArgs;
 use crate::failure::{Failure, Hint};
@@ -105,6 +106,7 @@ fn join(home: &Home, invitation: &Invitation, args: &NetworkAcceptArgs) -> Resul
         (true, None) => return Err(Failure::new("this invitation is for a founder", "omit --join")),
         _ => check(home, invitation, constitution)?,
     }
+    check_share_key(&home.application, invitation, constitution)?;
     if home.dir.join(NETWORK_FILE).exists() {
         return Err(crate::failure::already_exists(
             &home.dir.join(NETWORK_FILE),
@@ -167,6 +169,27 @@ fn check(home: &Home, invitation: &Invitation, constitution: &Constitution) -> R
     Ok(())
 }
 
+/// Checks that this organisation's share goes to its own share key. With a replaced key, the sender would get that share.
+fn check_share_key(own: &Application, invitation: &Invitation, constitution: &Constitution) -> Result<(), Failure> {
+    let Some(own_key) = own.share_key_for(constitution.protocol_number()) else { return Ok(()) };
+    let registered = constitution.share_keys.get(&constitution.resolve_actor(&own.actor()));
+    let is_own = match (invitation.proposal, registered) {
+        (None, _) => registered == Some(&own_key),
+        (Some(_), None) => invitation.share_key == Some(sha256(&[&own_key])),
+        // The organisation is in the network already, and adds a node.
+        (Some(_), Some(registered)) => {
+            eprintln!("your organisation keeps its registered share key {}", sha256(&[registered]));
+            true
+        }
+    };
+    if !is_own {
+        let hint =
+            "do not take part: send your unchanged application again, and let the sender use this release of synod";
+        return Err(Failure::new("the invitation does not register the share key that you have applied with", hint));
+    }
+    Ok(())
+}
+
 /// The rules, actors and nodes of the constitution, and what to check in it.
 fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -> String {
     let mut text = format!("{}\n", rules_of(&invitation.constitution, constitution));
@@ -180,6 +203,10 @@ fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -
         let owner = constitution.name_of(&node.owner).unwrap_or_default();
         let votes = if node.role.is_voter() { "" } else { "  without a vote" };
         text += &format!("{:<11}  {}  of {owner:?}{votes}\n", format!("node {slot}"), node.address);
+    }
+    for (owner, key) in &constitution.share_keys {
+        let owner = constitution.name_of(owner).unwrap_or_default();
+        text += &format!("{:<11}  {}  of {owner:?}\n", "share key", sha256(&[key]));
     }
     text += &format!("\nnetwork      {}\n", invitation.network);
     let is_member = |(role, actor): &(Role, synod_governance::AddActor)| {
@@ -195,10 +222,29 @@ fn describe(home: &Home, invitation: &Invitation, constitution: &Constitution) -
     if is_open_to_operators(constitution) {
         text += &format!("warning: {OPEN_TO_OPERATORS}\n");
     }
+    if let Some(power) = power_of_one_operator(constitution) {
+        text += &format!("warning: {power}\n");
+    }
     for warning in synod_describe::council::warnings(constitution) {
         text += &format!("warning: {warning}\n");
     }
     text + "hint: compare the network's ID with each other organisation, such as by telephone\n"
+}
+
+/// What one operator could do to the others, unless the network tolerates a node that lies.
+fn power_of_one_operator(constitution: &Constitution) -> Option<&'static str> {
+    let is_small = constitution.voting_organisations() < COSIGNING_ORGANISATIONS_MIN;
+    let is_cosigned = constitution.cosigning == Some(true);
+    let has_signed_requests = constitution.signed_requests == Some(true);
+    match (is_cosigned, has_signed_requests, is_small) {
+        (false, _, true) => {
+            Some("fewer than four organisations run nodes, so one operator could forge transactions and receipts")
+        }
+        (false, _, false) => Some("without co-signatures, one operator could forge transactions and receipts"),
+        (true, false, _) => Some("without signed requests, one operator could forge the writes of other organisations"),
+        (true, true, true) => Some("fewer than four organisations co-sign, so one operator could stop the network"),
+        (true, true, false) => None,
+    }
 }
 
 /// Unlike a ballot, this needs an answer also without a terminal: nothing else on the command line says what is accepted.
@@ -213,11 +259,11 @@ fn confirm() -> Result<(), Failure> {
 
 const ASK_AGAIN: &str = "do not take part: ask the sender for the unchanged invitation";
 
-/// The `document` of a constitution without its actors and nodes, and without comments, behind which its sender could hide a rule.
+/// The `document` of a constitution without its actors, nodes and share keys, and without comments, behind which its sender could hide a rule.
 fn rules_of(document: &str, constitution: &Constitution) -> String {
     // No table can hold an integer above 2^63 - 1. Such a constitution is shown whole.
     let Ok(mut rules) = document.parse::<toml::Table>() else { return to_toml(constitution) };
-    rules.retain(|table, _| !["member", "participant", "node"].contains(&table));
+    rules.retain(|table, _| !["member", "participant", "node", "share_keys"].contains(&table));
     rules.to_string()
 }
 

@@ -1,5 +1,6 @@
 //! `synod network apply`: creates an organisation's keys and its node.
 
+use std::ffi::OsString;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
@@ -15,18 +16,21 @@ use synod_daemon::node_dir::{LEDGER, NO_NETWORK, NodeDir};
 use synod_daemon::platform;
 use synod_governance::bounded::Name;
 use synod_governance::entries::{Address, CertificateDer};
-use synod_governance::{AddActor, AddNode};
+use synod_governance::{AddActor, AddNode, PublicKeyDer};
 use synod_host::NodeConfig;
 use synod_types::ActorId;
 
 use super::files::Application;
+use super::safe::{SHARE_KEY, Safe};
 use super::{DESK, NODE, OWN_APPLICATION, file_for};
 use crate::authority::Authority;
 use crate::cli::NetworkApplyArgs;
 use crate::command::identity::{LEAF_DAYS, VALID_DAYS};
 use crate::command::release::signed_release;
+use crate::command::share::{self, ShareKey};
 use crate::command::vouch;
 use crate::failure::{Failure, Hint, already_exists, unwritable};
+use crate::founding::share_keys;
 use crate::output;
 use crate::overwrite::is_vacant;
 
@@ -38,19 +42,16 @@ pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
     let release = signed_release(args.release.as_deref())?;
     let dir = &args.home.dir;
     fs::create_dir_all(dir).map_err(unwritable(dir))?;
+    let safe = Safe::choose(args)?;
     let draft = tempfile::Builder::new().prefix(".apply-").tempdir_in(dir).map_err(unwritable(dir))?;
-    let application = create(args, release, draft.path())?;
-    let text = application.text();
-    let own_dir = if args.no_node { draft.path().into() } else { draft.path().join(NODE) };
-    write_new(&own_dir.join(OWN_APPLICATION), text.as_bytes(), Access::Public)?;
-    write_new(&file_for(draft.path(), &args.name, "application"), text.as_bytes(), Access::Public)?;
-    let names: Vec<_> =
-        fs::read_dir(draft.path()).map_err(unwritable(dir))?.flatten().map(|entry| entry.file_name()).collect();
-    if let Some(taken) = names.iter().map(|name| dir.join(name)).find(|path| !is_vacant(path)) {
-        return Err(
-            already_exists(&taken, "use an empty directory; an organisation that has applied keeps its files").into()
-        );
-    }
+    let (application, names) = safe.fill(|safe| {
+        let application = create(args, release, draft.path(), safe)?;
+        let text = application.text();
+        let own_dir = if args.no_node { draft.path().into() } else { draft.path().join(NODE) };
+        write_new(&own_dir.join(OWN_APPLICATION), text.as_bytes(), Access::Public)?;
+        write_new(&file_for(draft.path(), &args.name, "application"), text.as_bytes(), Access::Public)?;
+        Ok((application, vacant_names(draft.path(), dir)?))
+    })?;
     for name in names {
         fs::rename(draft.path().join(&name), dir.join(&name)).map_err(unwritable(&dir.join(&name)))?;
     }
@@ -61,21 +62,34 @@ pub fn apply(args: &NetworkApplyArgs, json: bool) -> Result<(), Failure> {
         args.name,
         if args.no_node { "" } else { ", and its node" }
     );
-    if args.ca.is_none() {
-        eprintln!(
-            "hint: keep {} safe, and off this machine: it stands for your organisation",
-            dir.join("ca.key").display()
-        );
-    }
+    safe.announce(args);
     eprintln!("hint: send this file to the founder or to a member, and wait for the invitation:");
-    output::json_or_text(json, &json!({"application": file, "id": id, "key": application.key()}), || {
-        format!("{}\n", file.display())
-    })
+    let facts = json!({"application": file, "id": id, "key": application.key(), "safe": safe.dir});
+    output::json_or_text(json, &facts, || format!("{}\n", file.display()))
 }
 
-fn create(args: &NetworkApplyArgs, release: Option<Vec<u8>>, dir: &Path) -> Result<Application, Failure> {
+/// The names of the entries of `draft`, if `dir` has none of them.
+fn vacant_names(draft: &Path, dir: &Path) -> Result<Vec<OsString>, Failure> {
+    let entries = fs::read_dir(draft).map_err(unwritable(dir))?;
+    let names: Vec<_> = entries.flatten().map(|entry| entry.file_name()).collect();
+    if let Some(taken) = names.iter().map(|name| dir.join(name)).find(|path| !is_vacant(path)) {
+        let hint = "use an empty directory; an organisation that has applied keeps its files";
+        return Err(already_exists(&taken, hint).into());
+    }
+    Ok(names)
+}
+
+/// Writes the keys that stay on the machine into `dir`, and the others into `safe`.
+fn create(args: &NetworkApplyArgs, release: Option<Vec<u8>>, dir: &Path, safe: &Path) -> Result<Application, Failure> {
     let name = Name::new(args.name.clone()).hint("choose another --name")?;
-    let authority = Authority::open(&args.ca.clone().map_or_else(|| new_authority(dir, &args.name), Ok)?)?;
+    let share_key = match &args.share_key {
+        Some(own) => ShareKey::open(own)?.public_value(),
+        None => share::create(&safe.join(SHARE_KEY))?,
+    };
+    let authority = match &args.ca {
+        Some(own) => Authority::open(own)?,
+        None => new_authority(dir, safe, &args.name, &share_key)?,
+    };
     let desk = ActorKey::generate();
     let leaf = NewLeaf {
         name: DESK,
@@ -89,7 +103,7 @@ fn create(args: &NetworkApplyArgs, release: Option<Vec<u8>>, dir: &Path) -> Resu
     let organisation = AddActor { name, certificate: CertificateDer::of(&chain[1]), pins: Default::default() };
     let node = args.host.as_ref().map(|host| create_node(args, release, host, dir, &authority, chain[1].actor_id()));
     let (node, peer_address) = node.transpose()?.unzip();
-    Ok(Application { participant: args.participant, peer_address, organisation, node })
+    Ok(Application { participant: args.participant, peer_address, share_key: Some(share_key), organisation, node })
 }
 
 /// Creates the node's directory. Returns the node's entry, and where other nodes reach it.
@@ -127,11 +141,16 @@ fn create_node(
     Ok((key.entry(&applicant, None)?, public(peer_port)?))
 }
 
-/// Creates a CA, and returns its path.
-fn new_authority(dir: &Path, name: &str) -> Result<std::path::PathBuf, Failure> {
-    let (key, path) = (ActorKey::generate(), dir.join("ca"));
-    write_identity(&path, &key, &[organisation_certificate(&key, name, Validity::days(now(), VALID_DAYS))])?;
-    Ok(path)
+/// Creates a CA in the `safe`, and a copy of its certificate in `dir`.
+fn new_authority(dir: &Path, safe: &Path, name: &str, share_key: &PublicKeyDer) -> Result<Authority, Failure> {
+    let key = ActorKey::generate();
+    let certificate = organisation_certificate(&key, name, Validity::days(now(), VALID_DAYS));
+    let public = certificate.to_pem() + &share_keys::pem_block(share_key);
+    for place in [dir, safe] {
+        write_new(&place.join("ca.crt"), public.as_bytes(), Access::Public)?;
+    }
+    write_new(&safe.join("ca.key"), key.expose_pem().as_bytes(), Access::Secret)?;
+    Authority::open(&safe.join("ca"))
 }
 
 fn write_identity(path: &Path, key: &ActorKey, chain: &[Certificate]) -> Result<(), Failure> {

@@ -6,7 +6,8 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_governance::entries::Address;
-use synod_governance::{AddActor, AddNode};
+use synod_governance::hybrid_keys::ShareKeyParts;
+use synod_governance::{AddActor, AddNode, PublicKeyDer};
 use synod_types::text::{explain, line_of};
 use synod_types::{ActorId, Digest};
 
@@ -19,6 +20,8 @@ pub struct Application {
     pub participant: bool,
     /// Where other nodes reach this one.
     pub peer_address: Option<Address>,
+    /// The public half of the organisation's share key. Applications of release 0.3.0 have none.
+    pub share_key: Option<PublicKeyDer>,
     pub organisation: AddActor,
     pub node: Option<AddNode>,
 }
@@ -31,6 +34,8 @@ pub struct Invitation {
     pub proposal: Option<u64>,
     /// The organisation that this proposal admits.
     pub invited: Option<ActorId>,
+    /// The digest of the share key that this proposal registers.
+    pub share_key: Option<Digest>,
     /// In PEM.
     pub service_certificate: String,
     /// For founders the first one, otherwise the one before the proposal.
@@ -80,6 +85,11 @@ impl Application {
     /// The digest of the node's key.
     pub fn key(&self) -> Option<Digest> {
         self.node.as_ref().map(|node| synod_crypto::sha256(&[&node.public_key]))
+    }
+
+    /// The share key, in the form that a network with this protocol registers.
+    pub fn share_key_for(&self, protocol: u32) -> Option<PublicKeyDer> {
+        self.share_key.as_ref().map(|key| ShareKeyParts::for_protocol(key, protocol))
     }
 
     /// Where clients and other nodes reach the node.

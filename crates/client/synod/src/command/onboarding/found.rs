@@ -1,6 +1,6 @@
 //! `synod network found`: creates a network from the founders' applications.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::json;
@@ -53,7 +53,10 @@ pub fn found(args: &NetworkFoundArgs, kits: &[AdapterKit], json: bool) -> Result
             .map_or_else(|| founding::certificate(file), |it| Ok(it.organisation.certificate.clone()))
     };
     let nodes = founders.iter().filter_map(|founder| founder.node.clone()).collect();
-    let genesis = Founding::from_founders(&with_founders(rules, &founders), path, &certificate, nodes, kits);
+    let share_keys =
+        founders.iter().filter_map(|founder| Some((founder.actor(), founder.share_key.clone()?))).collect();
+    let rules = with_founders(rules, &founders);
+    let genesis = Founding::from_founders(&rules, path, &certificate, nodes, &share_keys, kits);
     let genesis = genesis.map_err(|refused| refused.into_failure(path))?;
     let file = file_for(&dir, genesis.constitution.network.name.as_str(), "invitation");
     if file.exists() {
@@ -67,6 +70,7 @@ pub fn found(args: &NetworkFoundArgs, kits: &[AdapterKit], json: bool) -> Result
         network,
         proposal: None,
         invited: None,
+        share_key: None,
         service_certificate,
         constitution: to_toml(&genesis.constitution),
         nodes,
@@ -111,9 +115,11 @@ fn founders(own: Application, files: &[std::path::PathBuf]) -> Result<Vec<Applic
 
 /// The adapters that need no further decisions.
 fn usual_rules(name: &str, chain_id: Option<u64>, kits: &[AdapterKit]) -> String {
-    // Above the IDs of most public chains, and within what wallets take.
-    let random = || (1 << 30) + u64::from(u32::from_le_bytes(synod_crypto::random_bytes()) >> 2);
-    let evm = json!({"instances": [{"name": "main", "chain_id": chain_id.unwrap_or_else(random)}]}).to_string();
+    let mut instance = json!({"name": "main"});
+    if let Some(chain_id) = chain_id {
+        instance["chain_id"] = chain_id.into();
+    }
+    let evm = json!({"instances": [instance]}).to_string();
     let mut text = format!("[network]\nname = {}\n", Value::from(name));
     for (adapter, settings) in
         [(synod_log::NAME, ""), (synod_evm::NAME, &evm), (synod_payloads::NAME, r#"{"quota_mib": 1024}"#)]
@@ -132,7 +138,7 @@ fn with_founders(mut rules: String, founders: &[Application]) -> String {
     let listed: BTreeSet<_> = actors.filter_map(|actor| actor.get("name")?.as_str()).collect();
     for founder in founders.iter().filter(|founder| !listed.contains(founder.name())) {
         let role = if founder.participant { "participant" } else { "member" };
-        rules += &toml::to_string(&std::collections::BTreeMap::from([(role, [&founder.organisation])]))
+        rules += &toml::to_string(&BTreeMap::from([(role, [&founder.organisation])]))
             .map(|text| format!("\n{text}"))
             .expect("an actor has a TOML form");
     }

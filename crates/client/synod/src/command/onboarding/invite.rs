@@ -1,4 +1,4 @@
-//! `synod network invite`: proposes to admit an organisation and its node.
+//! `synod network invite`: proposes to admit an organisation with its share key and its node.
 
 use serde_json::json;
 use synod_client::{NETWORK_FILE, now, service_text};
@@ -8,7 +8,8 @@ use synod_describe::evidence;
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::document::to_toml;
 use synod_governance::entries::Address;
-use synod_governance::{Action, ProposalBody, Request};
+use synod_governance::protocol::Feature;
+use synod_governance::{Action, Constitution, ProposalBody, PublicKeyDer, Request, SetShareKey};
 
 use super::files::{Application, Invitation, InvitedNode};
 use super::{Home, file_for};
@@ -42,13 +43,17 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
     if let Some(node) = &node {
         eprint!("{}", evidence::lines(actor.as_slice(), node, constitution, now()));
     }
-    let actions: Vec<_> = actor.into_iter().chain(node).collect();
-    if actions.is_empty() {
+    if actor.is_none() && node.is_none() {
         return Err(Failure::new(
             format!("{:?} is in the network already", new.name()),
             "send it its earlier invitation",
         ));
     }
+    let share_key = new_share_key(&new, constitution)?;
+    let share_key_digest = share_key.as_ref().map(|key| sha256(&[key]));
+    let id = constitution.resolve_actor(&new.actor());
+    let registration = share_key.map(|key| Action::SetShareKey(SetShareKey { id, public_key: Some(key) }));
+    let actions: Vec<_> = actor.into_iter().chain(registration).chain(node).collect();
 
     // Slots are never used again, so only the nodes know the next one.
     let changes = match session.governance.dry_run(&actions).await {
@@ -72,6 +77,7 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
         network: signer.network,
         proposal: None,
         invited: Some(new.actor()),
+        share_key: share_key_digest,
         service_certificate: service_text(&network.network)?,
         constitution: to_toml(constitution),
         nodes: listed.chain(slot.and_then(|slot| new.in_slot(slot))).collect(),
@@ -81,7 +87,7 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
     let body = ProposalBody {
         proposer: signer.actor,
         nonce: Blob::new(random_bytes::<16>().to_vec()).expect("sixteen bytes"),
-        actions: List::new(actions).expect("two actions fit"),
+        actions: List::new(actions).expect("three actions fit"),
         expires: None,
         note: Note::lossy(&format!("admit {}{}", new.name(), port.unwrap_or_default())),
     };
@@ -99,4 +105,19 @@ pub async fn invite(args: NetworkInviteArgs, json: bool) -> Result<(), Failure> 
     output::json_or_text(json, &json!({"invitation": file, "proposal": id, "slot": slot}), || {
         format!("{}\n", file.display())
     })
+}
+
+/// The share key that the proposal registers. A registered key is never replaced, because anyone can write an application.
+fn new_share_key(new: &Application, constitution: &Constitution) -> Result<Option<PublicKeyDer>, Failure> {
+    if constitution.share_keys.contains_key(&constitution.resolve_actor(&new.actor())) {
+        return Ok(None);
+    }
+    let protocol = constitution.protocol_number();
+    if new.share_key.is_none() && new.node.is_some() && Feature::FoundingDefaults.is_in(protocol) {
+        return Err(Failure::new(
+            format!("the application of {:?} has no share key, so its share would be lost with its node", new.name()),
+            "let it apply again, with this release of synod",
+        ));
+    }
+    Ok(new.share_key_for(protocol))
 }

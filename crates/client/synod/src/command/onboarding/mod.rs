@@ -10,6 +10,7 @@ mod apply;
 mod files;
 mod found;
 mod invite;
+mod safe;
 
 use std::path::{Path, PathBuf};
 
@@ -28,7 +29,8 @@ use crate::failure::{Failure, Hint};
 /// The directory of an organisation.
 ///
 /// ```text
-/// ca.crt ca.key              the organisation's CA, unless it has its own
+/// ca.crt                     the organisation's CA, unless it has its own
+/// safe/                      the keys that it moves off the machine
 /// desk.crt desk.key          its identity for commands and gateways
 /// platform.crt platform.key  the software platform
 /// node/                      its node, if it has one

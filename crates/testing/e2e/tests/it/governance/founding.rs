@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use synod_e2e::{Finished, Options, Sandbox, run, synod};
+use synod_e2e::{Finished, Options, Sandbox, run, shell, synod};
 use tempfile::TempDir;
 
 /// A folder with the certificates that the example names, and its text.
@@ -193,6 +193,9 @@ fn rules_for_a_cloud_are_checked_without_its_nodes() {
     let (actors, _) = founders.example.split_once("[[node]]").unwrap();
     let azure =
         format!("{actors}[[adapter]]\nname = 'log'\nsettings = ''\n[[tee]]\nplatform = 'azure_snp'\nallowed = true\n");
+    assert!(!founders.check(&azure).succeeded().stderr.contains("synod share new"));
+    // The certificates of another PKI come without share keys.
+    shell("sed -i '/BEGIN SYNOD PUBLIC SHARE KEY/,$d' *.crt", founders.folder.path(), &[]).succeeded();
     let warnings = founders.check(&azure).succeeded().stderr;
     for remedy in
         ["synod share new", "snp and microcode in tcb_min", "alias_check", "ephemeral_tpm", "approve_firmware"]

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use synod_explorer::{Backend, Checked, Consortium, FOUNDERS, Founding, Rules};
+use synod_types::protocol::Feature;
 
 use super::commands::{Commands, certificate, identity, name};
 use super::processes::Processes;
@@ -48,11 +49,12 @@ fn constitution(consortium: &Consortium, rules: Rules) -> Value {
         let entry = json!({"name": name(actor), "certificate_file": certificate(actor)});
         document[role(actor)].as_array_mut().unwrap().push(entry);
     }
-    if consortium.is_cosigned {
-        document["settings"]["cosigning"] = true.into();
+    // From protocol 8 on, the founding would choose both.
+    if consortium.is_cosigned || Feature::FoundingDefaults.is_in(consortium.protocol) {
+        document["settings"]["cosigning"] = consortium.is_cosigned.into();
     }
-    if consortium.requires_signatures {
-        document["settings"]["signed_requests"] = true.into();
+    if consortium.requires_signatures || Feature::FoundingDefaults.is_in(consortium.protocol) {
+        document["settings"]["signed_requests"] = consortium.requires_signatures.into();
     }
     if rules == Rules::Speculated {
         document["settings"]["speculation_gas_min"] = 0.into();
