@@ -48,7 +48,7 @@ class Organisation:
         script = f'{match[1]} | (cd "$0" && "$@" {match[2]})'
         output("bash", "-o", "pipefail", "-c", script, data, *self.host.as_user(), cwd=self.home)
         assert toolbox.process.poll() is None, "the toolbox does not wait"
-        assert not (data / "ca.key").exists(), "the CA's key is in the cluster"
+        assert not [*data.rglob("ca.key"), *data.rglob("share.key")], "a key of the safe is in the cluster"
         toolbox.delete()
         (self.home / "node/slot.key").unlink()
 

@@ -1,5 +1,5 @@
 # A network of three organisations and North's gateway on one machine, for trials: `docker compose up --detach`.
-# Each organisation's keys and ledger stay in its volume. See docs/src/operate/kubernetes.md.
+# Each organisation's keys and ledger stay in its volumes. See docs/src/operate/kubernetes.md.
 name: synod
 
 x-synod: &synod
@@ -26,16 +26,16 @@ x-succeeded: &succeeded {condition: service_completed_successfully}
 services:
   north-apply:
     <<: *synod
-    command: [network, apply, --name, north, --host, north]
-    volumes: ["north:/data"]
+    command: [network, apply, --name, north, --host, north, --safe, /safe]
+    volumes: ["north:/data", "north-safe:/safe"]
   south-apply:
     <<: *synod
-    command: [network, apply, --name, south, --host, south]
-    volumes: ["south:/data"]
+    command: [network, apply, --name, south, --host, south, --safe, /safe]
+    volumes: ["south:/data", "south-safe:/safe"]
   east-apply:
     <<: *synod
-    command: [network, apply, --name, east, --host, east]
-    volumes: ["east:/data"]
+    command: [network, apply, --name, east, --host, east, --safe, /safe]
+    volumes: ["east:/data", "east-safe:/safe"]
 
   found:
     <<: *synod
@@ -95,3 +95,7 @@ volumes:
   north:
   south:
   east:
+  # The keys of the CAs and the share keys, which no node or gateway mounts.
+  north-safe:
+  south-safe:
+  east-safe:
