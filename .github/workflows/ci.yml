@@ -30,7 +30,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The linters and the promises compare the sources with released commits.
+          # The linters and .ci/breaks read released commits.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/set-up

@@ -2,7 +2,7 @@
 
 use crate::repository;
 
-/// The crates that users program against. `.ci/promises` compares their items with those of the last release.
+/// The crates that users program against.
 const PUBLIC: &[&str] = &[
     "crates/base/types/Cargo.toml",
     "crates/client/client/Cargo.toml",

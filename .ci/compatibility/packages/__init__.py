@@ -1,1 +1,0 @@
-"""The lists of the packages for Python, TypeScript and Solidity."""
