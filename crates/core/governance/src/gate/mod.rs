@@ -12,6 +12,7 @@
 //! | the reserve of disk space | [`Gate::commits`] |
 //! | retention, before the horizon moves | [`Gate::may_delete`] |
 //! | the key manager | [`Gate::majorities_have_shares`] |
+//! | `synod backup`, `synod doctor`, `synod node status` | [`Gate::missing_share_keys`] |
 //! | `synod node status`, the console, warnings | [`Gate::margin`] |
 //!
 //! Followers and audits repeat convictions and suspensions. A change of their answers therefore needs a new protocol number.
@@ -221,6 +222,15 @@ impl Gate {
     /// How many share holders restore the network's keys.
     pub fn shares_needed(&self) -> usize {
         shares_needed(self.share_threshold, self.share_holders().len())
+    }
+
+    /// How many more share holders must register a share key before backups can recover the network; 0 if they can.
+    ///
+    /// Without a share key, only the holder's nodes open its share, and the disaster may have destroyed them.
+    pub fn missing_share_keys(&self) -> usize {
+        let holders = self.share_holders();
+        let registered = holders.iter().filter(|holder| self.share_keys.contains(holder)).count();
+        self.shares_needed().saturating_sub(registered)
     }
 
     /// Whether every majority of the voters has enough shares to restore old keys.

@@ -293,6 +293,25 @@ fn a_suspension_keeps_the_share_of_a_share_key() {
 }
 
 #[test]
+fn a_recovery_from_backups_needs_share_keys_of_enough_holders() {
+    // Foxtrot owns no node, so it holds no share.
+    for (owners, share_threshold, registered, missing) in [
+        ("a", None, "", 1),
+        ("abc", None, "", 2),
+        ("abc", None, "af", 1),
+        ("abc", None, "ac", 0),
+        ("aabc", None, "a", 1),
+        ("abc", Some(3), "ab", 1),
+    ] {
+        let mut network = Constitution { share_threshold, ..network(owners) };
+        for holder in registered.bytes().map(|letter| org(letter).id()) {
+            network.share_keys.insert(holder, node("share", holder).public_key);
+        }
+        assert_eq!(Gate::of_constitution(&network).missing_share_keys(), missing, "{owners}, {registered}");
+    }
+}
+
+#[test]
 fn a_lease_must_leave_time_for_a_restart() {
     let alpha = org(b'a');
     let lease = |seconds| vec![Action::SetLease(SetLease { seconds: Some(seconds) })];
