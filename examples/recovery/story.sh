@@ -67,7 +67,7 @@ grep -q 'copies/older is older' plan.txt || fail "the older copy was not named"
 chapter "Two of three members approve it, each on its own machine"
 for n in 1 2; do
     run synod recover approve recovery.json --ledger copies/newer --identity "$members/member-$n" --share-key "$members/member-$n.share" \
-        --out "member-$n.json"
+        --out "member-$n.json" --yes
 done
 
 chapter "The new node continues the ledger"

@@ -49,8 +49,8 @@ follow govern/audit 'ledger audit'
 follow govern/audit 'audit decrypt' >decrypted.txt
 grep sold decrypted.txt
 synod identity new --name Court --out court
-follow govern/audit 'audit share' eve court
-follow govern/audit 'audit share' eve court bank port
+follow govern/audit 'audit share' --out '--yes --out' eve court
+follow govern/audit 'audit share' --out '--yes --out' eve court bank port
 synod audit decrypt copy-1 --key court.key --share bank.json --share port.json 2>summary.txt
 grep -E 'of epochs? 3\b' summary.txt
 rm bank.json port.json

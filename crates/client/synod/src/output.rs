@@ -92,27 +92,34 @@ pub fn verbatim(body: &[u8]) -> Result<(), Failure> {
 
 /// Asks for the passphrase of a file on a terminal. Does not ask in scripts.
 pub fn ask_for_passphrase(file: &Path) -> Option<Zeroizing<String>> {
-    if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+    if !has_terminal() {
         return None;
     }
     eprint!("passphrase of {}: ", file.display());
     console::Term::stderr().read_secure_line().ok().map(Zeroizing::new)
 }
 
-/// Asks for confirmation on a terminal. Does not ask in scripts.
+/// Whether a user can see a question, and answer it.
+pub fn has_terminal() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Asks for the confirmation of a step that cannot be undone. The caller skips this if the command line has `--yes`.
 ///
 /// # Errors
-/// If the user does not confirm.
+/// If the user does not confirm, or there is no terminal. An answer from a pipe does not count: it may be meant for another program.
 pub fn confirm(question: &str) -> Result<(), Failure> {
-    if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
-        return Ok(());
+    if !has_terminal() {
+        let message =
+            format!("nothing was done, because there is no terminal on which to ask: {}", printable(question));
+        return Err(Failure::new(message, "this step cannot be undone; add --yes to confirm it"));
     }
     eprint!("{question} [y/N] ");
     let mut answer = String::new();
-    io::stdin().read_line(&mut answer).hint("use --yes to sign without confirmation")?;
+    io::stdin().read_line(&mut answer).hint("add --yes to confirm without a question")?;
     match answer.trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(Failure::new("nothing was signed", "answer y to sign, or use --yes")),
+        _ => Err(Failure::new("nothing was done", "answer y, or add --yes")),
     }
 }
 

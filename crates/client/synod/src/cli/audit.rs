@@ -59,6 +59,9 @@ pub struct AuditShareArgs {
     /// The new file for the share.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
+    /// Do not ask for confirmation. Without a terminal, the command needs this option.
+    #[arg(long)]
+    pub yes: bool,
 }
 
 const EXAMPLE: &str = "\

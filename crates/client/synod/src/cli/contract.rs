@@ -93,7 +93,7 @@ pub struct ContractProtectArgs {
     /// The contract's ABI or artifact, for the check. With it, findings name all functions, and each `indexed` is compared.
     #[arg(long, value_name = "FILE")]
     pub abi: Option<PathBuf>,
-    /// Check the rules and print them, but change nothing.
+    /// Check the rules and print them, but change nothing. Fails if the real run would be refused.
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -123,7 +123,7 @@ pub struct ContractCheckArgs {
 pub struct ContractChangeArgs {
     #[command(flatten)]
     pub contract: ContractArgs,
-    /// Do not ask for confirmation.
+    /// Do not ask for confirmation. Without a terminal, the command needs this option.
     #[arg(long)]
     pub yes: bool,
 }

@@ -27,7 +27,7 @@ pub enum PayloadCommand {
     ///
     /// Names the holders' nodes that have not confirmed that their file is gone, as list does too. With --json, they are in
     /// "unconfirmed_nodes", which is absent if no node could ask them.
-    Delete(PayloadArgs),
+    Delete(PayloadDeleteArgs),
     /// Remove the files on your node of which you are not a holder, such as those of its former owner.
     ///
     /// Run it on the node's machine, with an identity of the node's owner. The node may be running. Other nodes keep their copies.
@@ -73,6 +73,16 @@ pub struct PayloadGetArgs {
     /// Keep the first 32 bytes: the SHA-256 of this output is the digest in the ledger.
     #[arg(long)]
     pub raw: bool,
+}
+
+/// The payload to delete.
+#[derive(Debug, Args)]
+pub struct PayloadDeleteArgs {
+    #[command(flatten)]
+    pub payload: PayloadArgs,
+    /// Do not ask for confirmation. Without a terminal, the command needs this option.
+    #[arg(long)]
+    pub yes: bool,
 }
 
 /// A payload.

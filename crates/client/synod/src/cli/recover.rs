@@ -161,7 +161,7 @@ pub struct RecoverApproveArgs {
     /// Also approve the plan's changes to the rules for what nodes run. Without this option, the command shows and refuses them.
     #[arg(long)]
     pub accept_changes: bool,
-    /// Do not ask for confirmation. Scripts are never asked.
+    /// Do not ask for confirmation. Without a terminal, the command needs this option.
     #[arg(long)]
     pub yes: bool,
 }

@@ -194,6 +194,10 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
         .hint(
             "use a key that your organisation had when the epoch began; without a node at that time, it has no share",
         )?;
+    if !args.yes {
+        let auditor = args.to.display();
+        output::confirm(&format!("Help the holder of {auditor} to read all data of epoch {} for good?", args.epoch))?;
+    }
     let shares = Blob::new(shares.to_bytes()).expect("two shares are short");
     let share = AuditorShare { epoch: args.epoch, holder: holder.to_hex(), shares };
     write_new(&args.out, serde_json::to_string_pretty(&share).expect("it has a JSON form").as_bytes(), Access::Public)?;

@@ -13,7 +13,7 @@ use synod_client::{Client, ClientError, Erasures, PAYLOAD_SALT_SIZE, PayloadDeta
 use synod_crypto::random_bytes;
 use synod_payloads::PAYLOAD_BYTES_MAX;
 
-use crate::cli::{NetworkArgs, PayloadArgs, PayloadCommand, PayloadGetArgs, PayloadPutArgs};
+use crate::cli::{NetworkArgs, PayloadCommand, PayloadDeleteArgs, PayloadGetArgs, PayloadPutArgs};
 use crate::command::constitution_text::parse_constitution;
 use crate::command::governance::actor_ids;
 use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
@@ -109,8 +109,11 @@ async fn list(network: &NetworkArgs, json: bool) -> Result<(), Failure> {
     output::text(&all.iter().map(Shown::line).collect::<String>())
 }
 
-async fn delete(args: &PayloadArgs, json: bool) -> Result<(), Failure> {
+async fn delete(PayloadDeleteArgs { payload: args, yes }: &PayloadDeleteArgs, json: bool) -> Result<(), Failure> {
     let client = args.network.client()?;
+    if !yes {
+        output::confirm(&format!("Delete payload {} for good?", args.id))?;
+    }
     let (details, _) = client.send_json(Request::delete(format!("/app/payloads/{}", args.id))).await?;
     let erasures = confirm_erasures(&client).await;
     let shown = Shown::new(details, erasures.as_ref());

@@ -221,7 +221,7 @@ fn members_choose_one_of_two_committed_histories() {
     let copy = format!("recovery.json --ledger node-{chosen}");
     for n in 1..=2 {
         let keys = format!("--identity members/member-{n} --share-key members/member-{n}.share");
-        member(&format!("recover approve {copy} {keys} --out {n}.json")).succeeded();
+        member(&format!("recover approve {copy} {keys} --out {n}.json --yes")).succeeded();
     }
     member(&format!("recover finish {copy} --dir rescue 1.json 2.json")).succeeded();
 

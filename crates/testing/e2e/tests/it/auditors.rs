@@ -50,7 +50,9 @@ fn auditors_read_only_their_epochs() {
         let (out, key) = (path(&format!("{member}.json")), path(&format!("members/member-{member}.share")));
         let (ledger, certificate) = (path("node-1"), path("mallory.crt"));
         let to = ["--epoch", "2", "--to", &certificate, "--share-key", &key, "--out", &out];
-        run(["audit", "share", &ledger].into_iter().chain(to)).succeeded();
+        let unconfirmed = run(["audit", "share", &ledger].into_iter().chain(to));
+        assert!(unconfirmed.status == 1 && unconfirmed.stderr.contains("add --yes"), "{unconfirmed:?}");
+        run(["audit", "share", &ledger, "--yes"].into_iter().chain(to)).succeeded();
         out
     });
     let one = decrypted(&sandbox, "mallory", &["--share", &shares[0]]);

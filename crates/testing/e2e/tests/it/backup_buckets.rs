@@ -132,7 +132,7 @@ fn members_recover_from_the_bucket_alone() {
     assert_eq!([&first["complete"], &first["constitution"]], [true, true], "{first}");
     assert_eq!(first["payloads"], json!({"stored": 2, "copied": 2, "removed": 0, "missing": 0}));
 
-    desk.run(&format!("synod payload delete {deleted}"));
+    desk.run(&format!("synod payload delete {deleted} --yes"));
     let file = home.join(format!("node-1/ledger/payloads/{deleted}.sealed"));
     wait_until("the node has removed the payload", || (!file.exists()).then_some(()));
     let last = backup();

@@ -35,7 +35,7 @@ fn members_govern_while_disks_are_low_and_writes_resume() {
 
     sandbox.synod(&["log", "get", "--key", "1"]).succeeded();
     assert!(sandbox.shell(store).stderr.contains("DiskSpaceLow"));
-    sandbox.synod(&["payload", "delete", payload.trim()]).succeeded();
+    sandbox.synod(&["payload", "delete", payload.trim(), "--yes"]).succeeded();
     let proposal = sandbox.dir.join("quota.toml");
     fs::write(&proposal, "[[action]]\naction = 'set_state_quota'\nbytes = 1000000\n").expect("a file can be written");
     decide(&sandbox.dir, &proposal);

@@ -76,7 +76,7 @@ fn two_of_five_directories_open_no_forgotten_block() {
     run(["identity", "new", "--name", "thief", "--out", &path("thief")]).succeeded();
     let shares = [1, 2, 3].map(|node| {
         let (dir, out) = (path(&format!("node-{node}")), path(&format!("{node}.json")));
-        run(["audit", "share", &ledger, "--epoch", "1", "--to", &certificate, "--node", &dir, "--out", &out])
+        run(["audit", "share", &ledger, "--epoch", "1", "--to", &certificate, "--node", &dir, "--out", &out, "--yes"])
             .succeeded();
         format!("--share={out}")
     });

@@ -95,7 +95,7 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
         synod recover plan --ledger copy --node rescue.toml --out plan.json
         for n in 1 2; do
             synod recover approve plan.json --ledger copy --identity $members/member-$n \
-                --share-key $members/member-$n.share --out $n.json
+                --share-key $members/member-$n.share --out $n.json --yes
         done
         synod recover finish plan.json --ledger copy --dir rescue 1.json 2.json"
     ));

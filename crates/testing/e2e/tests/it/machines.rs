@@ -156,7 +156,7 @@ fn a_machine_recovers_a_lost_network() {
     run(["recover", "plan", "--ledger", &copy, "--node", &path("rescue.toml"), "--out", &plan]).succeeded();
     let approve = |name: &str, option: &str, key: &str| {
         let (out, key) = (path(name), path(&format!("members/{key}")));
-        run(["recover", "approve", &plan, "--ledger", &copy, option, &key, "--out", &out]).succeeded();
+        run(["recover", "approve", &plan, "--ledger", &copy, option, &key, "--out", &out, "--yes"]).succeeded();
         out
     };
     let shares = [1, 2].map(|n| approve(&format!("share-{n}.json"), "--share-key", &format!("member-{n}.share")));

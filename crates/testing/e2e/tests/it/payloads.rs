@@ -99,7 +99,7 @@ fn holders_repair_their_files_until_the_deletion() {
     assert!(shell(&sandbox, &format!("synod payload get {lost}")).succeeded().stdout.as_bytes() == largest);
 
     let digest = shell(&sandbox, &format!("synod payload get {lost} --raw | sha256sum")).succeeded().stdout;
-    shell(&sandbox, &format!("synod payload delete {lost} --identity members/member-3")).succeeded();
+    shell(&sandbox, &format!("synod payload delete {lost} --yes --identity members/member-3")).succeeded();
     wait_until("the files are gone", || [&first, &second].iter().all(|node| !file(node, lost).exists()).then_some(()));
     assert!(shell(&sandbox, &format!("synod payload get {lost}")).stderr.contains("PayloadDeleted"));
     let listed = shell(&sandbox, "synod payload list").succeeded().stdout;
@@ -115,8 +115,11 @@ fn a_deletion_names_the_nodes_that_have_not_confirmed() {
     let last = sandbox.nodes.iter().rfind(|node| node.id != leading).unwrap();
     let [shared, own] = [&[running, last][..], &[running][..]].map(|holders| put(&sandbox, holders, b"passport"));
 
+    let unconfirmed = shell(&sandbox, &format!("echo y | synod payload delete {own}"));
+    assert!(unconfirmed.status == 1 && unconfirmed.stderr.contains("add --yes"), "{unconfirmed:?}");
+
     let paused = PausedProcess::new(last.pid());
-    let deleted = shell(&sandbox, &format!("synod payload delete {shared} --json")).succeeded().json();
+    let deleted = shell(&sandbox, &format!("synod payload delete {shared} --yes --json")).succeeded().json();
     assert_eq!(deleted["unconfirmed_nodes"], json!([last.id]));
     assert!(!file(running, shared).exists() && file(last, shared).exists() && file(running, own).exists());
     drop(paused);
@@ -161,7 +164,7 @@ fn a_standing_rule_removes_no_last_copy() {
     shell(&sandbox, "for n in 1 2; do synod rule set rule.toml --identity members/member-$n || exit; done").succeeded();
     fs::write(sandbox.dir.join("leave.toml"), "[[action]]\naction = 'remove_node'\nnode = 3").unwrap();
     let leave = || shell(&sandbox, "synod proposal submit leave.toml --identity members/member-3 --json");
-    let delete = |id: u64| shell(&sandbox, &format!("synod payload delete {id}")).succeeded();
+    let delete = |id: u64| shell(&sandbox, &format!("synod payload delete {id} --yes")).succeeded();
 
     let first = put(&sandbox, &[leaving], b"just before the proposal");
     let refused = leave();

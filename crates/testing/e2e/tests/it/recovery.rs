@@ -72,7 +72,7 @@ printf '%s\n' '[[action]]' 'action = "approve_code"' "measurement = '$(synod mea
     'adapter_version = "2"' 'source_commit = "00"' > code.toml
 synod recover plan --ledger copy --node rescue.toml --changes code.toml --out plan.json
 synod recover approve plan.json --ledger copy --constitution saved.toml --accept-changes \
-    --identity members/member-1 --share-key members/member-1.share --out 1.json"#;
+    --identity members/member-1 --share-key members/member-1.share --out 1.json --yes"#;
 
 #[test]
 fn changes_in_a_plan_are_shown_counted_and_audited() {

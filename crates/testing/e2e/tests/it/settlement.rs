@@ -148,6 +148,13 @@ fn obeys_only_the_manager(vault: &Vault<'_>) {
         let refused = vault.command(verb, &format!("{arguments} {reader}"));
         assert_failed(&refused, "only the contract's manager, participant-1, or a vote");
     }
+    let dry_run = vault.command("protect", &format!("--reader member-2 --dry-run {reader}"));
+    assert!(dry_run.status == 1 && dry_run.stdout.contains("would have these rules"), "{dry_run:?}");
+    assert!(dry_run.stderr.contains("only the contract's manager, participant-1, or a vote"), "{dry_run:?}");
+    // Without a terminal, even the manager must confirm on the command line.
+    for (verb, arguments) in [("unprotect", ""), ("hand-over", "member-2"), ("renounce", "--json")] {
+        assert_failed(&vault.command(verb, arguments), "add --yes");
+    }
     assert_eq!(vault.protection(), before);
 
     vault.command("hand-over", "member-2 --yes").succeeded();

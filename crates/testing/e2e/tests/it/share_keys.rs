@@ -50,8 +50,8 @@ fn a_key_in_an_hsm_opens_the_share_of_its_organisation() {
     assert!(old.status == 1 && old.stderr.contains("opens no share"), "{}", old.stderr);
 
     shell("synod identity new --name Eve --out eve");
-    shell("synod audit share node-1 --epoch 2 --to eve.crt --share-key hsm.share --out 1.json");
-    shell("synod audit share node-1 --epoch 2 --to eve.crt --share-key members/member-2.share --out 2.json");
+    shell("synod audit share node-1 --yes --epoch 2 --to eve.crt --share-key hsm.share --out 1.json");
+    shell("synod audit share node-1 --yes --epoch 2 --to eve.crt --share-key members/member-2.share --out 2.json");
     let read = shell("synod audit decrypt node-1 --key eve.key --share 1.json --share 2.json");
     assert!(read.contains("in the second epoch"), "{read}");
 }

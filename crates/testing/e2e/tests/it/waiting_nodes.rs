@@ -36,7 +36,7 @@ fn operators_found_and_recover_without_a_shell() {
     world.run(&format!(
         "ls live/snapshot_*.sealed live/history_*.sealed live/payloads/{payload}.sealed live/constitution.toml"
     ));
-    world.run(&format!("ls live/payloads/{deleted}.sealed && synod payload delete {deleted}"));
+    world.run(&format!("ls live/payloads/{deleted}.sealed && synod payload delete {deleted} --yes"));
     wait_until("the backup removes the deleted payload", || {
         world.run(&format!("synod backup live --node north/node --vm {}", north.client));
         (!world.path(&format!("live/payloads/{deleted}.sealed")).exists()).then_some(())
@@ -376,7 +376,7 @@ impl World {
             "synod image proposal {} --recovery > rescue.toml
              synod recover plan --ledger {copy} --node rescue.toml --out {plan}.json
              for name in north south; do
-                 synod recover approve {plan}.json --ledger {copy} --identity $name --share-key $name.share --out {plan}-$name.json
+                 synod recover approve {plan}.json --ledger {copy} --identity $name --share-key $name.share --out {plan}-$name.json --yes
              done",
             vm.options()
         ));

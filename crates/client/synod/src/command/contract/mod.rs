@@ -60,11 +60,6 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         prepared.warnings.insert(0, format!("these rules replace the earlier ones; {remedy} would keep those"));
     }
     let txid = if args.dry_run {
-        if let Err(refusal) = contract.check_manager(&before) {
-            prepared
-                .warnings
-                .insert(0, format!("the real run would be refused: {}; {}", refusal.message(), refusal.hint()));
-        }
         None
     } else {
         contract.check_manager(&before)?;
@@ -89,7 +84,12 @@ async fn protect(args: &ContractProtectArgs, json: bool) -> Result<(), Failure> 
         };
         let rules = describe::rules(&prepared.rules, &contract.actors);
         format!("{} {outcome}\n\n{rules}\n{}", contract.address, check.summary())
-    })
+    })?;
+    // This comes last, because those who draft rules for another manager need the preview too.
+    if args.dry_run {
+        contract.check_may_set_rules(&before)?;
+    }
+    Ok(())
 }
 
 async fn show(args: &ContractShowArgs, json: bool) -> Result<(), Failure> {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod_client::Client;
-use synod_client::governance::Governance;
+use synod_client::governance::{Governance, Signer};
 use synod_describe::pasted_keys::looks_like_key;
 use synod_evm::access_rules::Rules;
 use synod_evm::jsonrpc::CHECK_RULES;
@@ -25,11 +25,15 @@ pub const NONE: &str = "none";
 /// Why a value is refused. An unknown ID looks like a private key too, so the message does not repeat it.
 pub const POSSIBLE_KEY: &str = "the value is neither an address nor an actor of this network, and may be a private key";
 
+const MANAGER_HINT: &str = "use the manager's identity with --identity; synod contract show names the manager";
+
 /// A contract, and the network that has it.
 pub struct Contract {
     pub address: Address,
     pub actors: Actors,
     client: Client,
+    /// The actor of the client's identity.
+    caller: ActorId,
     instance: String,
     /// The URL for this identity at the development chain, if the network is a sandbox that runs one.
     development_url: Option<FoundUrl>,
@@ -72,11 +76,12 @@ impl Contract {
     pub async fn open(args: &ContractArgs) -> Result<Self, Failure> {
         let client = args.network.client()?;
         let development_url = find_development_chain(args)?;
-        let toml = Governance::new(&client).agreed_constitution().await?.view.toml;
-        let constitution = parse_constitution(&toml, SAME_VERSION)?;
+        let in_force = Governance::new(&client).agreed_constitution().await?.view;
+        let constitution = parse_constitution(&in_force.toml, SAME_VERSION)?;
+        let caller = Signer::new(&in_force, client.identity().certificates())?.actor;
         let names = constitution.names().into_iter().map(|(id, name)| (id, name.to_owned()));
         let actors = Actors(names.collect());
-        Ok(Self { address: args.address, actors, client, instance: args.instance.clone(), development_url })
+        Ok(Self { address: args.address, actors, client, caller, instance: args.instance.clone(), development_url })
     }
 
     /// The rules in force, and the manager. Fails for an address that has neither code nor rules.
@@ -120,6 +125,21 @@ impl Contract {
         Err(Failure::new(format!("{} {what}", self.address), hint))
     }
 
+    /// Fails if the nodes would refuse new rules from this identity. For dry runs, which send them no change.
+    pub fn check_may_set_rules(&self, protection: &Protection) -> Result<(), Failure> {
+        if protection.pinned {
+            let message = "members have set the access rules of this contract, so only a vote can change them";
+            return Err(Failure::new(message, "propose them in the instance's setting access.contracts"));
+        }
+        self.check_manager(protection)?;
+        if protection.manager != self.caller.to_hex() {
+            let manager = self.actors.with_names(&protection.manager);
+            let message = format!("only the contract's manager, {manager}, or a vote can change its access rules");
+            return Err(Failure::new(message, MANAGER_HINT));
+        }
+        Ok(())
+    }
+
     /// Calls a method that writes. Returns the ID of its transaction.
     pub async fn change(&self, method: &str, argument: Value) -> Result<String, Failure> {
         let answer = self.call::<bool>(method, json!([self.address, argument])).await?;
@@ -140,7 +160,7 @@ impl Contract {
                     "use the identity of a reader or the manager with --identity; synod contract show names them"
                 }
                 METHOD_UNKNOWN => "access rules need a live instance, and nodes of release 0.2.0 or later",
-                UNAUTHORIZED => "use the manager's identity with --identity; synod contract show names the manager",
+                UNAUTHORIZED => MANAGER_HINT,
                 _ => "see the chapter on access rules in the manual",
             };
             Failure::new(self.actors.with_names(&message), hint)

@@ -37,7 +37,8 @@ async fn submit(args: BallotSubmitArgs, json: bool) -> Result<(), Failure> {
         (Some(id), Some(choice), ..) => {
             let signer = session.signer(None).await?;
             let body = body(&session, &signer, id, choice, json).await?;
-            if !args.yes && !json {
+            // The command line names the proposal and the choice, so a script has decided already.
+            if !args.yes && !json && output::has_terminal() {
                 confirm(id, choice)?;
             }
             session.sign(&body, &signer)?

@@ -81,7 +81,7 @@ impl Processes<'_> {
         if self.synod.folder.join(&file).exists() {
             return Ok(Ok(file));
         }
-        let mut approve = vec!["recover", "approve", &plan, "--ledger", &copy, "--out", &file];
+        let mut approve = vec!["recover", "approve", &plan, "--ledger", &copy, "--out", &file, "--yes"];
         approve.extend(["--constitution", SAVED_CONSTITUTION]);
         approve.extend(keys.iter().map(String::as_str));
         let approved = self.synod.attempt(&approve);
