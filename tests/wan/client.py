@@ -44,7 +44,14 @@ class Client:
             return Response(0, repr(error).encode())
 
     def put(self, key: int, value: bytes, request_id: str | None = None) -> Response:
-        return self.request("PUT", f"/app/log/{key}", value, {"synod-request-id": request_id or new_request_id()})
+        return self.request("PUT", f"/app/log/{key}", value, {"synod-request-id": request_id} if request_id else {})
+
+    def new_request_id(self) -> str | None:
+        """None if the node cannot confirm its last transaction."""
+        response = self.request("GET", "/node/commit", headers={"synod-consistency": "linearizable"})
+        if not response.is_ok() or response.txid is None:
+            return None
+        return f"{os.urandom(16).hex()}-{response.txid.partition('.')[2]}"
 
     def get(self, key: int, *, linearizable: bool = True) -> Response:
         headers = {"synod-consistency": "linearizable"} if linearizable else {}
@@ -59,10 +66,6 @@ class Client:
 
     def close(self) -> None:
         self.connection.close()
-
-
-def new_request_id() -> str:
-    return os.urandom(16).hex()
 
 
 def json_rpc(method: str, *parameters: object) -> str:

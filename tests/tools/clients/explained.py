@@ -46,10 +46,19 @@ def filter_failure(_context, failure, case, response):
     return True
 
 
+def with_current_expiry(request_id: str) -> str:
+    """Only the digits of an ID are random. Its expiry must come from the gateway."""
+    issued: str = requests.get(f"{os.environ['MEMBER_1_URL']}/v1/expiry", timeout=60).json()["request_id"]
+    return request_id[:32] + issued[32:]
+
+
 @schemathesis.hook
 def before_call(_context, case, _options):
     if not case.meta.generation.mode.is_positive:
         return
+    for part in (case.query, case.body):
+        if isinstance(part, dict) and part.get("request_id"):
+            part["request_id"] = with_current_expiry(part["request_id"])
     if case.path == "/v1/events":
         # Otherwise, each of these requests waits for up to 25 s.
         case.query = {"after": "0", **(case.query or {}), "wait": 1}

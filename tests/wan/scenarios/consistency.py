@@ -12,7 +12,7 @@ from functools import partial
 
 import history
 import report
-from client import Client, new_request_id
+from client import Client
 from history import Operation
 from links import Link, both_ways
 from network import Network
@@ -117,11 +117,12 @@ class Workload:
 
     def write(self, clients: list[Client], key: int, value: str) -> Operation:
         """Retries at random nodes. All attempts have the same request ID, so at most one may take effect."""
-        request_id = new_request_id()
+        request_id = None
         started = time.monotonic()
         while time.monotonic() - started < RETRY_SECONDS_MAX:
-            response = random.choice(clients).put(key, value.encode(), request_id)
-            if response.is_ok():
+            client = random.choice(clients)
+            request_id = request_id or client.new_request_id()
+            if request_id and (response := client.put(key, value.encode(), request_id)).is_ok():
                 ended = time.monotonic()
                 self.acknowledged.append(AcknowledgedWrite(key, value, response.txid))
                 return Operation(key, "put", value, started, ended)

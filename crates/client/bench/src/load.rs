@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use synod_client::{Client, Link, LinkError, Request, RequestIds, Response};
+use synod_client::{Client, Expiry, Link, LinkError, Request, RequestIds, Response, WriteId};
+use synod_types::Seqno;
 use tokio::sync::Notify;
 use tokio::time::{sleep_until, timeout};
 
@@ -99,6 +100,11 @@ impl<W: Workload> LoadConnection<W> {
     /// Sends until the time is up or the workload is exhausted, waits for the responses, and returns the workload.
     pub(crate) async fn run(self) -> W {
         let link = self.connect().await;
+        // If no node names a transaction, the responses to the requests explain why.
+        let latest = match link {
+            Ok(_) => self.shared.client.recent_seqno().await.unwrap_or_default(),
+            Err(_) => Seqno::default(),
+        };
         let pacer = self.interval.map(Pacer::start);
         let mut run = Run {
             connection: self,
@@ -106,6 +112,7 @@ impl<W: Workload> LoadConnection<W> {
             waiting: VecDeque::new(),
             again: VecDeque::new(),
             ids: RequestIds::new(),
+            latest,
             due: Instant::now(),
             exhausted: false,
         };
@@ -146,6 +153,8 @@ struct Run<W> {
     waiting: VecDeque<Waiting>,
     again: VecDeque<(Instant, Waiting)>,
     ids: RequestIds,
+    /// The latest transaction in a response, for the expiry of new requests.
+    latest: Seqno,
     due: Instant,
     exhausted: bool,
 }
@@ -197,7 +206,8 @@ impl<W: Workload> Run<W> {
                 return;
             };
             if load_request.request.id.is_none() && load_request.request.method != synod_client::Method::Get {
-                load_request.request.id = Some(self.ids.next_id());
+                let expiry = Some(Expiry::of_new_request(self.latest));
+                load_request.request.id = Some(WriteId { expiry, ..WriteId::from(self.ids.next_id()) });
             }
             self.connection.shared.budget.update(|budget| budget.saturating_sub(load_request.transactions));
             let since = self.connection.interval.map_or(now, |_| self.due);
@@ -243,6 +253,9 @@ impl<W: Workload> Run<W> {
     }
 
     fn take_answer(&mut self, waiting: Waiting, response: &Response, now: Instant) {
+        if let Some(txid) = response.txid {
+            self.latest = self.latest.max(txid.seqno);
+        }
         let busy = matches!(response.status, 429 | 503);
         let patient = now.duration_since(waiting.since) < RETRY_FOR && !self.connection.workload.is_ordered();
         if busy && patient {

@@ -1,6 +1,7 @@
 //! A client of a whole network: selects a node, retries at others, and reads its own writes.
 
 mod expiry;
+mod legacy;
 mod own_nodes;
 mod queries;
 mod sending;
@@ -41,7 +42,7 @@ pub struct ClientOptions {
     /// How long one node may take to respond. A slow node is hedged with another one much earlier.
     pub response_timeout: Duration,
     /// How long a request is retried. Beyond [`RETRY_TIME_MAX`], a write may expire, its signatures may be
-    /// too old, and earlier releases may execute it twice. A write with the caller's own ID waits at most 25 s for the first node.
+    /// too old, and networks before protocol 7 may execute it twice.
     pub retry_for: Duration,
     /// Whether each request asks for a state that includes everything this client has seen.
     pub reads_own_writes: bool,

@@ -1,13 +1,11 @@
 //! A link driven by a task, with cloneable handles.
 
 use std::collections::VecDeque;
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 
-use synod_types::Expiry;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::write_state::WriteState;
@@ -25,16 +23,12 @@ pub struct Connection {
 pub(crate) struct ExtraHeaders {
     /// Asks for recent state even if the request has `synod-at-least`.
     pub is_recent: bool,
-    pub expiry: Option<Expiry>,
 }
 
 impl ExtraHeaders {
     fn write(self, out: &mut String) {
         if self.is_recent {
             out.push_str("synod-recent: true\r\n");
-        }
-        if let Some(expiry) = self.expiry {
-            write!(out, "synod-expiry: {expiry}\r\n").expect("a string takes any text");
         }
     }
 }

@@ -51,6 +51,7 @@ mod signing_window;
 mod socket;
 mod status;
 mod tls;
+mod write_id;
 mod write_state;
 
 pub use client::{Client, ClientOptions};
@@ -77,3 +78,4 @@ pub use status::{
 pub use synod_crypto::RequestIds;
 pub use synod_types::Expiry;
 pub use tls::tls_config;
+pub use write_id::{ParseWriteIdError, WriteId};

@@ -71,7 +71,7 @@ impl Client {
         &self,
         holders: &[ActorId],
         content: &[u8],
-        id: Option<synod_types::RequestId>,
+        id: Option<crate::WriteId>,
     ) -> Result<(PayloadRecord, Option<TxId>), ClientError> {
         let (details, txid) = self.create_payload_until(holders, content, None, id).await?;
         Ok((details.record, txid))
@@ -86,7 +86,7 @@ impl Client {
         holders: &[ActorId],
         content: &[u8],
         expires_at: Option<Time>,
-        id: Option<synod_types::RequestId>,
+        id: Option<crate::WriteId>,
     ) -> Result<(PayloadDetails, Option<TxId>), ClientError> {
         let holders: Vec<_> = holders.iter().map(ActorId::to_hex).collect();
         let mut body = json!({"digest": sha256(&[content]).to_hex(), "size": content.len(), "holders": holders});

@@ -1,7 +1,9 @@
 //! Requests and their HTTP/1.1 encoding.
 
 use bytes::{Bytes, BytesMut};
-use synod_types::{RequestId, TxId};
+use synod_types::TxId;
+
+use crate::WriteId;
 
 /// The HTTP methods that nodes serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +49,7 @@ pub struct Request {
     /// The body.
     pub body: Bytes,
     /// The id that identifies retries. [`crate::Client`] adds one to writes without an id.
-    pub id: Option<RequestId>,
+    pub id: Option<WriteId>,
     /// The minimum transaction that the node must have applied before it responds. Any state with it will do, however old.
     pub at_least: Option<TxId>,
     /// Whether the read must be linearizable.
@@ -94,8 +96,8 @@ impl Request {
 
     /// Sets the request id.
     #[must_use]
-    pub const fn id(mut self, id: RequestId) -> Self {
-        self.id = Some(id);
+    pub fn id(mut self, id: impl Into<WriteId>) -> Self {
+        self.id = Some(id.into());
         self
     }
 
@@ -125,7 +127,15 @@ impl Request {
         }
         if let Some(id) = &self.id {
             out.extend_from_slice(b"synod-request-id: ");
-            out.extend_from_slice(id.to_hex().as_bytes());
+            out.extend_from_slice(id.digits.to_hex().as_bytes());
+            out.extend_from_slice(b"\r\n");
+        }
+        // Nodes of all releases understand the expiry in a header of its own.
+        if let Some(expiry) = self.id.and_then(|id| id.expiry) {
+            out.extend_from_slice(b"synod-expiry: ");
+            decimal(expiry.after.0, out);
+            out.extend_from_slice(b"+");
+            decimal(expiry.seconds.into(), out);
             out.extend_from_slice(b"\r\n");
         }
         if let Some(txid) = self.at_least {
@@ -153,7 +163,7 @@ const HEAD_BYTES_TYPICAL: usize = 192;
 
 #[cfg(test)]
 mod tests {
-    use synod_types::{Seqno, View};
+    use synod_types::{RequestId, Seqno, View};
 
     use super::*;
 

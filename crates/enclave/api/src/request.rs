@@ -103,14 +103,16 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
     // Read before the scope. If the scope narrows in between, the older validity makes the leader ask for
     // reauthentication.
     let validity = connection.client.validity();
-    // The holder of an expired certificate needs governance access to renew it.
-    if !matches!(route, Route::Governance(_) | Route::Status | Route::Probe(_)) {
+    // The holder of an expired certificate needs governance access to renew it, and a seqno for the request's ID.
+    if !matches!(route, Route::Governance(_) | Route::Status | Route::Commit | Route::Probe(_)) {
         connection.client.check_scope()?;
     }
 
-    let request_id = options.request_id.unwrap_or(own_id);
+    let request_id = options.request_id.map_or(own_id, |id| id.digits);
+    let has_renewable_id = options.request_id.is_some_and(|id| !id.has_fixed_expiry(options.expiry));
+    let given_expiry = options.request_id.and_then(|id| id.expiry).or(options.expiry);
     // Taken now, because planning may take long. A GET seldom writes, so it does not pay for the locks.
-    let expiry = options.expiry.or_else(|| (method != Method::Get).then(|| connection.default_expiry()));
+    let expiry = given_expiry.or_else(|| (method != Method::Get).then(|| connection.default_expiry()));
     // Other routes must answer without a worker too.
     let reads_worker = matches!(route, Route::App { .. } | Route::Payload(..) | Route::Erasures);
     let promised = service.committed.open_promise().filter(|_| reads_worker);
@@ -125,6 +127,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         linearizable,
         needs_recent_state: options.needs_recent_state(),
         request_id,
+        has_renewable_id,
         signed: None,
         expiry,
         permit,
@@ -229,6 +232,8 @@ struct Exchange {
     /// Reads of applications need a snapshot that is [recent](crate::recency).
     needs_recent_state: bool,
     request_id: RequestId,
+    /// Whether a repetition with this ID would get a fresh expiry.
+    has_renewable_id: bool,
     signed: Option<Arc<SignedRequest>>,
     expiry: Option<Expiry>,
     permit: Option<Arc<Permit>>,

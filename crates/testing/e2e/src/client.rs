@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -14,6 +15,7 @@ use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, Error, Signa
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use serde_json::Value;
+use synod_types::TxId;
 
 /// The identity of a test client.
 #[derive(Clone, Debug)]
@@ -157,6 +159,17 @@ impl Client {
         self.send("GET", path, &[], b"")
     }
 
+    /// A new request ID, whose lifetime counts from the last committed transaction.
+    ///
+    /// # Errors
+    /// If the connection breaks, or the node cannot confirm that transaction.
+    pub fn new_request_id(&mut self) -> io::Result<String> {
+        let response = self.send("GET", "/node/commit", &[("synod-consistency", "linearizable")], b"")?;
+        let txid = response.header("synod-txid").filter(|_| response.status == 200);
+        let committed = txid.and_then(|txid| txid.parse().ok()).ok_or_else(|| io::Error::other(response.text()))?;
+        Ok(request_id_after(committed))
+    }
+
     /// `PUT`.
     ///
     /// # Errors
@@ -217,6 +230,12 @@ pub struct Response {
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: Vec<u8>,
+}
+
+/// A new request ID, whose lifetime counts from the transaction `committed`.
+pub(crate) fn request_id_after(committed: TxId) -> String {
+    static ISSUED: AtomicU64 = AtomicU64::new(1);
+    format!("{:032x}-{}", ISSUED.fetch_add(1, Ordering::Relaxed), committed.seqno)
 }
 
 impl Response {

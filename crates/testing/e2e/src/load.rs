@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use synod_types::{RequestId, TxId};
+use synod_types::TxId;
 
+use crate::client::request_id_after;
 use crate::sandbox::{Node, Sandbox};
 use crate::{Client, Identity};
 
@@ -26,7 +27,7 @@ pub struct Acknowledged {
     /// What was written.
     pub message: String,
     /// The id under which it was sent, each time.
-    pub request_id: RequestId,
+    pub request_id: String,
     /// What the answer said.
     pub txid: TxId,
     /// How many times it was sent.
@@ -71,7 +72,9 @@ impl Load {
         });
         let write = |writer| {
             let shared = Arc::clone(&shared);
-            thread::spawn(move || Writer { number: writer, node: writer, connection: None, shared }.run())
+            thread::spawn(move || {
+                Writer { number: writer, node: writer, connection: None, request_id: None, shared }.run()
+            })
         };
         Self { writers: (0..writers).map(write).collect(), shared }
     }
@@ -107,6 +110,8 @@ struct Writer {
     number: u64,
     node: u64,
     connection: Option<Client>,
+    /// The ID of the current write. Only the first write has to ask a node for it.
+    request_id: Option<String>,
     shared: Arc<Shared>,
 }
 
@@ -128,15 +133,11 @@ impl Writer {
     fn write(&mut self, number: u64) -> Acknowledged {
         let key = self.number * KEYS_PER_WRITER + number;
         let message = format!("message {number} of writer {}", self.number);
-        let mut id = [0; RequestId::SIZE];
-        id[..8].copy_from_slice(&(self.number + 1).to_be_bytes());
-        id[8..].copy_from_slice(&number.to_be_bytes());
-        let request_id = RequestId(id);
-
         let sent = Instant::now();
         for attempts in 1.. {
-            match self.attempt(key, &message, request_id) {
+            match self.attempt(key, &message) {
                 Ok(txid) => {
+                    let request_id = self.request_id.replace(request_id_after(txid)).expect("the attempt had an ID");
                     self.shared.view.fetch_max(txid.view.0, Ordering::SeqCst);
                     self.shared.count.fetch_add(1, Ordering::SeqCst);
                     return Acknowledged { key, message, request_id, txid, attempts, sent, latency: sent.elapsed() };
@@ -154,7 +155,7 @@ impl Writer {
         unreachable!("attempts end with a return or a panic")
     }
 
-    fn attempt(&mut self, key: u64, message: &str, request_id: RequestId) -> Result<TxId, String> {
+    fn attempt(&mut self, key: u64, message: &str) -> Result<TxId, String> {
         let connection = match &mut self.connection {
             Some(connection) => connection,
             none => {
@@ -164,9 +165,13 @@ impl Writer {
                 none.insert(made.map_err(|error| format!("connect: {}", error.kind()))?)
             }
         };
-        let (path, id) = (format!("/app/log/{key}"), request_id.to_hex());
+        let id = match &mut self.request_id {
+            Some(id) => id,
+            none => none.insert(connection.new_request_id().map_err(|error| format!("ID: {}", error.kind()))?),
+        };
+        let path = format!("/app/log/{key}");
         let response = connection
-            .send("PUT", &path, &[("synod-request-id", &id)], message.as_bytes())
+            .send("PUT", &path, &[("synod-request-id", id.as_str())], message.as_bytes())
             .map_err(|error| format!("send: {}", error.kind()))?;
         match response.status {
             200 => {

@@ -6,12 +6,14 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use synod_types::{Expiry, Seqno, TxId};
+use synod_crypto::random_bytes;
+use synod_types::{Expiry, RequestId, Seqno, Time, TxId};
 use tokio::time::Instant;
 
+use super::legacy::expiry_of_retry;
 use super::sending::Delivery;
 use super::{Client, lock};
-use crate::{ClientError, LinkError, Request};
+use crate::{ClientError, LinkError, Request, WriteId};
 
 /// The latest transaction that the client knows, and when it has asked.
 #[derive(Debug, Default)]
@@ -35,21 +37,42 @@ impl Latest {
 }
 
 impl Client {
-    /// This client, whose writes all have this expiry. A write that is repeated with its first ID and its first expiry runs at most
-    /// once, however late that happens.
+    /// The ID for a write that begins within some seconds. A repetition with this ID gets the first response or an error, however late
+    /// it is sent.
     ///
     /// ```no_run
     /// # async fn example(client: synod_client::Client) -> Result<(), synod_client::ClientError> {
-    /// use synod_client::{Expiry, Request, RequestIds};
+    /// use synod_client::Request;
     ///
-    /// let write = Request::put("/app/log/7", "hello").id(RequestIds::new().next_id());
-    /// let client = client.expiring(Expiry::of_new_request(client.recent_seqno().await?));
+    /// let write = Request::put("/app/log/7", "hello").id(client.new_request_id().await?);
     /// if client.send(write.clone()).await.is_err() {
     ///     client.send(write).await?;
     /// }
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// # Errors
+    /// If no node responds in time, or a node refuses this client.
+    pub async fn new_request_id(&self) -> Result<WriteId, ClientError> {
+        let latest = self.recent_seqno().await?;
+        // No later correction of the time can move the window of this ID's signatures.
+        let time = self.inner.sign_for.time();
+        if !time.was_asked() {
+            let _alone = self.inner.learning.lock().await;
+            if !time.was_asked() {
+                Box::pin(self.statuses()).await;
+            }
+        }
+        Ok(WriteId {
+            // A gateway derives secrets from the digits, so they are no part of a series.
+            digits: RequestId(random_bytes()),
+            expiry: Some(Expiry::of_new_request(latest)),
+            issued_at: Some(Time(0).after(Duration::from_secs(time.now().seconds()))),
+        })
+    }
+
+    /// This client, whose writes have this expiry unless their ID has one. From protocol 8 on, nodes refuse a lifetime of 25 s or less.
     #[must_use]
     pub fn expiring(&self, expiry: Expiry) -> Self {
         Self { expiry: Some(expiry), ..self.clone() }
@@ -114,32 +137,8 @@ impl Client {
     }
 }
 
-/// The expiry of a possible retry that has `waited` for the `latest` transaction. The ID of the caller's earlier attempt has aged
-/// meanwhile. `None` if the nodes may have forgotten it.
-fn expiry_of_retry(latest: Seqno, waited: Duration) -> Option<Expiry> {
-    let full = Expiry::of_possible_retry(latest);
-    let waited_seconds = u8::try_from(waited.as_secs()).unwrap_or(u8::MAX);
-    if waited_seconds >= full.seconds {
-        return None;
-    }
-    Some(Expiry { seconds: full.seconds - waited_seconds, ..full })
-}
-
 /// How long a transaction serves for new expiries. They are shorter by its age.
 const LATEST_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// How long the client waits for a linearizable read of the latest transaction: an election, or the hedges past two silent nodes.
 const LINEARIZABLE_TIME_MAX: Duration = Duration::from_secs(3);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_retry_loses_the_time_that_it_has_waited() {
-        for (waited, lifetime) in [(0, Some(25)), (22, Some(3)), (24, Some(1)), (25, None), (29, None), (300, None)] {
-            let expiry = expiry_of_retry(Seqno(7), Duration::from_secs(waited));
-            assert_eq!(expiry.map(|expiry| expiry.seconds), lifetime, "after {waited} s");
-        }
-    }
-}

@@ -19,7 +19,7 @@ use crate::doubt::is_inconclusive;
 use crate::hedge::Failed;
 use crate::nodes::Node;
 use crate::write_state::WriteState;
-use crate::{ClientError, LinkError, Method, Request, Response};
+use crate::{ClientError, LinkError, Method, Request, Response, WriteId};
 
 /// What all attempts of a request share.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +39,7 @@ impl Delivery {
 
 impl Client {
     /// Sends a request to the preferred node, then to the others in turn, until one responds or the time is up. A write
-    /// without an id gets one, and each write gets an [expiry](Self::expiring), so that it runs only once.
+    /// without an ID gets one, so that it runs only once. To repeat a write yourself, give it a [new ID](Self::new_request_id) first.
     ///
     /// Reads see a state that is at most two seconds old, unless the request names a transaction with [`Request::at_least`].
     ///
@@ -73,15 +73,19 @@ impl Client {
         let is_write = request.method != Method::Get;
         let has_new_id = is_write && request.id.is_none();
         if has_new_id {
-            request.id = Some(lock(&self.inner.ids).next_id());
+            request.id = Some(lock(&self.inner.ids).next_id().into());
         }
-        let mut delivery = Delivery { write: is_write.then(Arc::default), ..Delivery::default() };
+        let write_id = request.id.filter(|_| is_write);
+        let given_expiry = write_id.and_then(|id| id.expiry).or(self.expiry);
+        let delivery = Delivery { write: write_id.map(|id| Arc::new(WriteState::new(id))), ..Delivery::default() };
         let (result, is_in_doubt) = loop {
-            delivery.headers.expiry = match self.expiry {
-                _ if !is_write => None,
-                Some(given) => Some(given),
-                None => self.new_expiry(has_new_id, began_at, give_up_at).await?,
-            };
+            if let Some(id) = write_id {
+                let expiry = match given_expiry {
+                    Some(given) => Some(given),
+                    None => self.new_expiry(has_new_id, began_at, give_up_at).await?,
+                };
+                request.id = Some(WriteId { expiry, ..id });
+            }
             let result = self.send_until(request.clone(), delivery.clone(), give_up_at).await;
             let is_in_doubt = delivery.write.as_ref().is_some_and(|write| write.copies.any());
             if !result.as_ref().is_err_and(ClientError::has_expired) {
@@ -89,7 +93,7 @@ impl Client {
             }
             self.inner.latest.forget();
             let again_at = Instant::now() + EXPIRED_PAUSE;
-            if is_in_doubt || self.expiry.is_some() || again_at >= give_up_at {
+            if is_in_doubt || given_expiry.is_some() || again_at >= give_up_at {
                 // The caller may have sent this ID before.
                 break (result, is_in_doubt || !has_new_id);
             }
@@ -166,7 +170,7 @@ impl Client {
                 LinkError::Refused { message, hint } if is_hopeless => {
                     return Err(ClientError::Refused { node, status: 403, message, hint });
                 }
-                source if source.has_expired() && delivery.headers.expiry.is_some() => {
+                source if source.has_expired() && request.id.is_some_and(|id| id.expiry.is_some()) => {
                     return Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source });
                 }
                 source if self.has_missed_signing_window(&delivery, &source) => {

@@ -103,9 +103,10 @@ impl Signer {
     }
 
     fn add_write(&mut self, network: Digest, request: &Request, headers: &str, window: Option<&SigningWindow>) {
-        let id = request.id.unwrap_or_else(|| self.ids.next_id());
+        let id = request.id.unwrap_or_else(|| self.ids.next_id().into());
         let now = self.network.time().now();
-        let signed_at = window.map_or(now, |window| window.time_for(now));
+        let window_of_id = SigningWindow::new(id.issued_at);
+        let signed_at = window.unwrap_or(&window_of_id).time_for(now);
         let message = SignedMessage {
             method: request.method.name().into(),
             target: request.path.clone(),
@@ -115,7 +116,7 @@ impl Signer {
             planned_at: signed_at,
         };
         let signed = Some((self.texts.len(), signed_at));
-        self.texts.push(message.to_be_signed(network, self.chain, id));
+        self.texts.push(message.to_be_signed(network, self.chain, id.digits));
         self.waiting.push(Waiting { request: request.clone().id(id), headers: headers.into(), signed });
     }
 }

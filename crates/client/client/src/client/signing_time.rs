@@ -32,6 +32,11 @@ impl SigningTime {
         lock(&self.learned).map_or_else(crate::now, |(learned_at, time)| time.after(learned_at.elapsed()))
     }
 
+    /// Whether the nodes were ever asked for their time.
+    pub(super) fn was_asked(&self) -> bool {
+        lock(&self.asked_at).is_some()
+    }
+
     /// Learns from the `statuses` of those of all `nodes` that have responded.
     pub(super) fn learn<'r>(&self, statuses: impl Iterator<Item = &'r Response>, nodes: usize) {
         *lock(&self.asked_at) = Some(Instant::now());

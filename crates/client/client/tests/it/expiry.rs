@@ -4,7 +4,7 @@ use std::error::Error as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use synod_client::{Client, ClientError, ClientOptions, Purpose, Request, RequestIds};
+use synod_client::{Client, ClientError, ClientOptions, Purpose, Request, RequestIds, WriteId};
 
 use crate::common::{Reaction, Server, World};
 use crate::virtual_time;
@@ -60,6 +60,23 @@ async fn a_repeated_response_does_not_shorten_later_writes() {
     client.send(write()).await.unwrap();
     client.send(write()).await.unwrap();
     assert_eq!(expiries(&server), ["1+25", "1+60", "7+60"], "only the response to a new ID names a recent transaction");
+}
+
+#[tokio::test]
+async fn an_issued_id_keeps_its_expiry_in_every_client() {
+    virtual_time::start();
+    let world = World::new();
+    let (_, issuer) = node(&world, |_| done()).await;
+    issuer.send(write()).await.unwrap();
+    let kept = issuer.new_request_id().await.unwrap().to_string();
+
+    let (server, later) = node(&world, |_| refusal(503, "RequestExpired")).await;
+    for client in [later.expiring("99+60".parse().unwrap()), later] {
+        let error = client.send(write().id(kept.parse::<WriteId>().unwrap())).await.unwrap_err();
+        assert!(error.is_refused_retry("RequestExpired"), "{}", text(&error));
+    }
+    assert_eq!(expiries(&server), ["7+60", "7+60"]);
+    assert_eq!(server.seen()[0].header("synod-request-id"), Some(&kept[..32]));
 }
 
 #[tokio::test]

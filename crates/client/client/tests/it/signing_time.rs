@@ -134,3 +134,29 @@ async fn a_correction_does_not_spread_the_signatures_of_a_write() {
         assert_eq!(scene.days_ahead_of_a_write().await, days, "the next write has the corrected time");
     }
 }
+
+/// A liar could keep a signature for the corrected time, and submit it when the nodes have forgotten the first attempt.
+#[tokio::test]
+async fn a_later_call_signs_in_the_window_of_its_id() {
+    virtual_time::start();
+    for days in [1, -1] {
+        let scene = Scene::new(&[0, 0]).await;
+        let write = write().id(scene.client.new_request_id().await.unwrap());
+        assert!(scene.client.send(write.clone()).await.unwrap().is_success());
+        scene.state(&[days * DAY, days * DAY]).await;
+        scene.refuse_with(&["SignatureNotCurrent"]);
+        assert!(scene.client.send(write).await.is_err());
+
+        let times = scene.signed_at();
+        let spread = times.iter().max().unwrap().since(*times.iter().min().unwrap());
+        assert!(times.len() >= 2 && spread <= RETRY_TIME_MAX, "{times:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_first_id_of_a_wrong_clock_has_the_networks_time() {
+    virtual_time::start();
+    let scene = Scene::new(&[DAY, DAY]).await;
+    let issued_at = scene.client.new_request_id().await.unwrap().issued_at.unwrap();
+    assert!(issued_at.since(now()).as_secs() > DAY as u64 / 2, "{issued_at:?}");
+}

@@ -70,7 +70,11 @@ impl ApiError {
     }
 
     /// The error for a write. Unless a node has refused it, it may be in the ledger.
-    pub(super) fn of_write(self) -> Self {
+    pub(super) fn of_write(mut self) -> Self {
+        // The node's hint is for its own API.
+        if self.code() == "RequestIdWithoutExpiry" {
+            self.body.error.hint = Some("take the ID of each new write from request_id in GET /v1/expiry".into());
+        }
         if matches!(self.status, 502..=504) { self.with_first_hint("the write may have run") } else { self }
     }
 
@@ -138,8 +142,8 @@ impl From<ClientError> for ApiError {
             _ => (503, "NoNodeAnswered"),
         };
         if error.is_refused_retry("RequestExpired") {
-            let hint = "read its result instead of repeating it; a new write needs a new value from GET /v1/expiry";
-            return Self::new(status, code, "the write has expired", hint);
+            let hint = "read its result instead of repeating it; a new write needs a new ID from GET /v1/expiry";
+            return Self::new(status, "RequestExpired", "the write has expired", hint);
         }
         Self::new(status, code, &error, error.hint())
     }

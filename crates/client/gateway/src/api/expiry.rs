@@ -1,4 +1,4 @@
-//! Expiries for the caller's writes. With one, a copy that reaches a gateway late does not run again.
+//! Request IDs for the caller's writes. Each has an expiry, so a copy that reaches a gateway late does not run again.
 
 use hyper::header::HeaderMap;
 use schemars::JsonSchema;
@@ -6,6 +6,7 @@ use serde::Serialize;
 use synod_types::Expiry;
 
 use super::route::{NoParameters, Route, routes};
+use super::values::RequestId;
 use super::{ApiError, Context};
 
 /// The header with the expiry of a write.
@@ -16,24 +17,29 @@ pub(super) const OPERATION: &str = "get_expiry";
 
 pub(super) fn routes() -> Vec<Route> {
     routes! { None;
-        GET "/v1/expiry" => get_expiry, "Values for the header synod-expiry of a write that begins within some seconds.";
+        GET "/v1/expiry" => get_expiry, "A request ID with its expiry, for a write that begins within some seconds.";
     }
 }
 
-/// A write that keeps its request ID and its expiry runs at most once, however late a copy arrives.
+/// A write that keeps its request ID runs at most once, however late it is repeated.
 #[derive(Serialize, JsonSchema)]
 struct Expiries {
-    /// For a request ID that was never sent.
+    /// A new ID. For further writes in the next seconds, replace its first 32 digits with other random ones.
+    request_id: RequestId,
+    /// The same expiry as a value of the header `synod-expiry`, for all attempts of a new ID that has only 32 digits.
     new_request: String,
-    /// For a request ID that may have been sent in the last 30 s, with another expiry or with none.
+    /// The packages of release 0.3.0 write nothing unless this field exists. From protocol 8 on, nodes refuse its value.
+    #[schemars(skip)]
     possible_retry: String,
 }
 
 async fn get_expiry(cx: Context<'_>, _: NoParameters, (): ()) -> Result<Expiries, ApiError> {
-    let latest = cx.state.client.recent_seqno().await?;
+    let id = cx.state.client.new_request_id().await?;
+    let expiry = id.expiry.expect("the client issues each ID with an expiry");
     Ok(Expiries {
-        new_request: Expiry::of_new_request(latest).to_string(),
-        possible_retry: Expiry::of_possible_retry(latest).to_string(),
+        request_id: RequestId(id.to_string()),
+        new_request: expiry.to_string(),
+        possible_retry: Expiry::of_possible_retry(expiry.after).to_string(),
     })
 }
 

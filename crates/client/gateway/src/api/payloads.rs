@@ -108,7 +108,7 @@ async fn create_payload(cx: Context<'_>, write: Write, Json(new): Json<NewPayloa
     let request_id = new.request_id.or(write.request_id);
     // A retry at any gateway must have the same digest. The ledger gets another ID, so that it does not keep the salt.
     let salt: [u8; PAYLOAD_SALT_SIZE] = request_id.as_ref().map_or_else(random_bytes, |id| id.derive("salt"));
-    let ledger_id = request_id.and_then(|id| id.derive("payload").first_chunk().copied()).map(synod_types::RequestId);
+    let ledger_id = request_id.map(|id| id.derive_id("payload"));
     let content = [&salt[..], &new.content.0].concat();
     let client = cx.expiring(&cx.state.client);
     let (details, txid) = client.create_payload_until(&holders, &content, new.expires_at.map(Time), ledger_id).await?;

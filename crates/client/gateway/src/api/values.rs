@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use regex_lite::Regex;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use synod_client::{Request, Response};
+use synod_client::{Request, Response, WriteId};
 use synod_describe::pasted_keys::redact;
 
 use super::ApiError;
@@ -51,7 +51,7 @@ macro_rules! texts {
 texts! {
     TransactionId: r"^[1-9][0-9]{0,14}\.[1-9][0-9]{0,14}$", "The ID of a ledger transaction: its view and its seqno, as in 2.14.";
     Digest: "^[0-9a-fA-F]{64}$", "A SHA-256 digest, or the ID of an actor or a network.";
-    RequestId: "^[0-9a-fA-F]{32}$", "Random digits. A retry of a write with the same ones is not executed again, and gets the first response.";
+    RequestId: "^[0-9a-fA-F]{32}(-[0-9]{1,18}-[0-9]{1,12})?$", "An ID from GET /v1/expiry. A repetition of a write with the same ID gets the first response or an error.";
     EventId: "^(0|[1-9][0-9]{0,14}\\.[1-9][0-9]{0,14}(/[0-9]{1,4})?)$", "The ID of an event or of a transaction; 0 is the beginning.";
     Name: "^[a-z0-9-]{1,32}$", "The name of a group or of an Ethereum instance.";
     Login: "^[0-9a-f]{80}$", "A token of synod_login.";
@@ -70,9 +70,20 @@ impl TransactionId {
 }
 
 impl RequestId {
-    /// Bytes that follow from this ID, and do not reveal it.
+    pub fn parse(&self) -> WriteId {
+        self.0.parse().expect("the pattern admits only IDs, with numbers below 2^64")
+    }
+
+    /// Bytes that follow from the random digits of this ID, and do not reveal them.
     pub fn derive(&self, purpose: &str) -> [u8; 32] {
-        synod_crypto::sha256(&[b"synod request id v1\0", self.0.to_lowercase().as_bytes(), purpose.as_bytes()]).0
+        let digits = self.parse().digits.to_hex();
+        synod_crypto::sha256(&[b"synod request id v1\0", digits.as_bytes(), purpose.as_bytes()]).0
+    }
+
+    /// An ID with the same expiry, whose digits are [derived](Self::derive).
+    pub fn derive_id(&self, purpose: &str) -> WriteId {
+        let digits = *self.derive(purpose).first_chunk().expect("a digest is longer than an ID");
+        WriteId { digits: synod_types::RequestId(digits), ..self.parse() }
     }
 }
 
@@ -89,18 +100,16 @@ pub(super) fn add_request_id(query: &mut String, headers: &hyper::HeaderMap) -> 
     if query.split('&').any(|parameter| parameter.starts_with("request_id=")) {
         return Ok(());
     }
-    let digits = header.to_str().unwrap_or_default().to_lowercase();
-    if synod_types::RequestId::from_hex(&digits).is_none() {
-        return Err(ApiError::invalid("the header synod-request-id is not 32 hexadecimal digits"));
-    }
+    let parsed = header.to_str().unwrap_or_default().parse::<WriteId>();
+    let id = parsed.map_err(|error| ApiError::invalid(format!("the header synod-request-id is invalid: {error}")))?;
     query.push_str("&request_id=");
-    query.push_str(&digits);
+    query.push_str(&id.to_string());
     Ok(())
 }
 
 /// Gives a write the caller's ID, if there is one.
 pub(super) fn with_id(request: Request, id: Option<RequestId>) -> Request {
-    Request { id: id.and_then(|id| synod_types::RequestId::from_hex(&id.0.to_lowercase())), ..request }
+    Request { id: id.map(|id| id.parse()), ..request }
 }
 
 /// A write that is committed.

@@ -1,5 +1,7 @@
 //! The expiry that a node gives to a write that has none: as if the write had arrived before the node's last pause.
 //!
+//! From protocol 8 on, such a write has no request ID either. It still needs an expiry, because a node that was frozen forwards it again.
+//!
 //! While a node is frozen or cut off, a write may wait in a socket's buffer, or in the retransmissions of its sender. Its client has
 //! then succeeded at another node. So the expiry must name a transaction from before the pause, although the node has caught up.
 //!

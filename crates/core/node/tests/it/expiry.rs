@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
+use synod_governance::protocol::{LATEST, PROTOCOL_6, PROTOCOL_7};
 use synod_node::{Answer, ClientRequest, Event, REQUEST_ID_WINDOW, Refusal};
 use synod_types::{AdapterId, Expiry, NodeId, RequestId, Seqno};
 
+use crate::cosigning::recover;
 use crate::harness::{Cluster, put};
 use crate::organisation::{founder_of, network};
 use crate::turns::settled;
@@ -51,6 +52,32 @@ fn a_copy_gets_the_first_response_or_is_refused() {
         for node in cluster.nodes() {
             assert_eq!(send(&mut cluster, node, &write), Err(Refusal::Expired), "protocol {protocol} at {node}");
             assert_eq!(cluster.read(node, 7), Some("later".into()));
+        }
+    }
+}
+
+/// What happens to a cluster with this leader.
+type Interruption = fn(&mut Cluster, NodeId);
+
+#[test]
+fn a_repetition_runs_once_across_restarts_and_a_recovery() {
+    let interruptions: [(&str, Interruption); 3] = [
+        ("a change of leader", |cluster, leader| cluster.stop(leader)),
+        ("a restart of all nodes", |cluster, _| cluster.restart_all()),
+        ("a recovery", |cluster, leader| recover(cluster, leader, NodeId(4))),
+    ];
+    for (name, interrupt) in interruptions {
+        for (waited, is_remembered) in [(Duration::ZERO, true), (REQUEST_ID_WINDOW + Duration::from_secs(8), false)] {
+            let (mut cluster, leader, _) = cluster(LATEST, false);
+            let write = new_write(&cluster, leader);
+            let first = send(&mut cluster, leader, &write).unwrap();
+            age(&mut cluster, leader, 10, waited);
+            cluster.run_idle();
+            interrupt(&mut cluster, leader);
+            let leader = cluster.run_until_leader();
+            let expected = if is_remembered { Ok(first) } else { Err(Refusal::Expired) };
+            assert_eq!(send(&mut cluster, leader, &write), expected, "after {name}");
+            assert_eq!(cluster.read(leader, 7), Some("later".into()), "after {name}");
         }
     }
 }

@@ -102,11 +102,10 @@ impl From<Refusal> for Failure {
                 "SignatureNotCurrent",
                 "check the client's clock, and that the time is in microseconds; then sign again and retry with the same request id",
             ),
-            // A retry of a client that sends no expiry gets a new one from the node.
             Refusal::Expired => (
                 503,
                 "RequestExpired",
-                "an earlier attempt may have been executed; within 30 s of the first one, retry with the same request id and a new synod-expiry, or none",
+                "an earlier attempt may have been executed; read its result before you send the write with a new request ID",
             ),
             Refusal::TooLarge => (413, "TooLarge", "split the request"),
             Refusal::NoSuchAdapter => (

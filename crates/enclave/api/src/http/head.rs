@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use httparse::Status;
 use synod_governance::view::EventPlace;
-use synod_types::{Expiry, RequestId, TxId, limits};
+use synod_types::{Expiry, TxId, limits};
 use synod_worker::Method;
 
 use crate::http::error::Failure;
+use crate::http::request_id::RequestIdHeader;
 use crate::http::signature::SignatureHeader;
 
 /// The head of one request.
@@ -48,8 +49,8 @@ pub struct Facts {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
     /// `synod-request-id`: identifies retries of the same request.
-    pub request_id: Option<RequestId>,
-    /// `synod-expiry`: when no copy of the write may be executed any more.
+    pub request_id: Option<RequestIdHeader>,
+    /// `synod-expiry`: when no copy of the write may be executed any more, unless its ID says so.
     pub expiry: Option<Expiry>,
     /// `synod-at-least`: respond after this transaction is applied.
     pub at_least: Option<TxId>,
@@ -71,9 +72,8 @@ impl ReadOptions {
     pub fn read(&mut self, name: &[u8], value: &[u8]) -> Result<(), Failure> {
         let text = std::str::from_utf8(value).unwrap_or("").trim();
         if name.eq_ignore_ascii_case(b"synod-request-id") {
-            let id = RequestId::from_hex(text)
-                .ok_or_else(|| header_refused("synod-request-id is not 32 hexadecimal digits"))?;
-            self.request_id = Some(id);
+            let refused = || header_refused("synod-request-id is not 32 hexadecimal digits, a hyphen and a seqno");
+            self.request_id = Some(RequestIdHeader::parse(text).ok_or_else(refused)?);
         } else if name.eq_ignore_ascii_case(b"synod-at-least") {
             let txid = text.parse().map_err(|_| header_refused("synod-at-least is not view.seqno, such as 2.14"))?;
             self.at_least = Some(txid);
@@ -326,7 +326,7 @@ mod tests {
         let head = parse_ok(text);
         assert_eq!((head.target, head.size, head.refused), ("/app/log/7?x=1", text.len() - 5, None));
         let options = ReadOptions {
-            request_id: Some(RequestId([0xa5; 16])),
+            request_id: Some(RequestIdHeader { digits: synod_types::RequestId([0xa5; 16]), expiry: None }),
             expiry: Some(Expiry { after: Seqno(14), seconds: 60 }),
             at_least: Some("2.14".parse().unwrap()),
             linearizable: true,

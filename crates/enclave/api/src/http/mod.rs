@@ -2,6 +2,7 @@
 
 pub mod error;
 pub mod head;
+pub mod request_id;
 pub mod response;
 pub mod signature;
 pub mod slow;

@@ -245,7 +245,7 @@ impl Exchange {
         // The leader refuses a removal until the nodes have counted their payloads. That takes a moment, so clients need not notice.
         let mut pause = COUNT_PAUSE_MIN;
         loop {
-            let submission = self.submit(AdapterId::GOVERNANCE, vec![request.clone()], Vec::new());
+            let submission = self.submit(AdapterId::GOVERNANCE, vec![request.clone()], Vec::new())?;
             let response = self.answer(AdapterId::GOVERNANCE, submission, None).await?;
             if pause > COUNT_PAUSE_MAX || !awaits_counts(&response.reply) {
                 return Ok(response);

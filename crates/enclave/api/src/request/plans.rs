@@ -50,7 +50,8 @@ impl Exchange {
                         Some(gas_min) => Box::pin(self.speculate(adapter, &calls, gas_min)).await,
                         None => Vec::new(),
                     };
-                    self.answer(adapter, self.submit(adapter, calls, speculations), finish).await
+                    let submission = self.submit(adapter, calls, speculations)?;
+                    self.answer(adapter, submission, finish).await
                 }
             }
         }

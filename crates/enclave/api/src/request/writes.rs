@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use synod_governance::protocol::Feature;
 use synod_jail::Finish;
 use synod_node::{Answer, ClientRequest, Refusal, SessionValidity};
 use synod_transport::Call;
@@ -13,6 +14,7 @@ use super::{Exchange, Failed, INLINE_BYTES_MAX, not_yet_applied};
 use crate::committed::waits::Expired;
 use crate::connection::Connection;
 use crate::http::error::Failure;
+use crate::http::request_id;
 use crate::http::response::Response;
 use crate::node_link::Submitted;
 
@@ -24,7 +26,15 @@ pub(super) struct Submission {
 
 impl Exchange {
     /// Submits a write to the node, which executes it when its turn comes.
-    pub(super) fn submit(&self, adapter: AdapterId, calls: Vec<Bytes>, speculations: Vec<Bytes>) -> Submission {
+    pub(super) fn submit(
+        &self,
+        adapter: AdapterId,
+        calls: Vec<Bytes>,
+        speculations: Vec<Bytes>,
+    ) -> Result<Submission, Failed> {
+        if self.has_renewable_id && Feature::ExpiringRequestIds.is_in(self.connection.service.protocol()) {
+            return Err(request_id::without_expiry().into());
+        }
         self.connection.service.telemetry.metrics.writes.count();
         let (actor, validity, request_id) = (self.actor.id, self.validity, self.request_id);
         let request = ClientRequest {
@@ -39,7 +49,7 @@ impl Exchange {
             signed: self.signed.clone(),
             expiry: self.expiry,
         };
-        Submission { result: self.send(request), at: Instant::now() }
+        Ok(Submission { result: self.send(request), at: Instant::now() })
     }
 
     fn send(&self, request: ClientRequest) -> Call<Submitted> {

@@ -84,9 +84,10 @@ fn leaders_that_censor_or_make_up_answers_are_replaced() {
     for (key, lie) in [(1, "censor"), (2, "forge-answer")] {
         let leading = leader(&sandbox);
         let liar = leading.id;
-        sandbox.lie(liar, lie);
         let (mut client, path) = (sandbox.client(liar as usize % 4), format!("/app/log/{key}"));
-        let id = [("synod-request-id", &*format!("{key:032}"))];
+        let id = wait_until("the node names a transaction", || client.new_request_id().ok());
+        let id = [("synod-request-id", id.as_str())];
+        sandbox.lie(liar, lie);
         let answer = wait_until("the write is answered", || {
             client.send("PUT", &path, &id, lie.as_bytes()).ok().filter(|answer| answer.status == 200)
         });
@@ -153,6 +154,7 @@ fn only_signed_writes_are_executed() {
     let sandbox = Sandbox::with_lying(&["--cosigned", "--signed-requests"]);
     let mut client = sandbox.client(leader(&sandbox).id as usize % 4);
     let (now, zeros) = (std::time::UNIX_EPOCH.elapsed().unwrap().as_micros(), "0".repeat(128));
+    let id = wait_until("the node names a transaction", || client.new_request_id().ok());
     for (signature, status, code) in [
         (None, 401, "SignatureRequired"),
         (Some(format!("{now}:{zeros}")), 401, "SignatureInvalid"),
@@ -160,7 +162,7 @@ fn only_signed_writes_are_executed() {
         (Some(zeros.clone()), 400, "HeaderNotValid"),
     ] {
         let signature = signature.as_deref().map(|value| ("synod-signature", value));
-        let headers = Vec::from_iter(signature.into_iter().chain([("synod-request-id", &zeros[..32])]));
+        let headers = Vec::from_iter(signature.into_iter().chain([("synod-request-id", id.as_str())]));
         let refused = client.send("PUT", "/app/log/1", &headers, b"unsigned").unwrap();
         assert_eq!((refused.status, refused.error_code()), (status, code.to_owned()));
     }

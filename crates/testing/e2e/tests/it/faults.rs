@@ -116,9 +116,8 @@ fn assert_retries_are_recognised(sandbox: &Sandbox, acknowledged: &[Acknowledged
     for node in 0..sandbox.nodes.len() {
         let mut client = sandbox.client(node);
         for write in &sample {
-            let id = write.request_id.to_hex();
             let path = format!("/app/log/{}", write.key);
-            let headers = [("synod-request-id", id.as_str())];
+            let headers = [("synod-request-id", write.request_id.as_str())];
             let again = client.send("PUT", &path, &headers, write.message.as_bytes()).expect("the node answers");
             assert_eq!(again.status, 200, "{}", again.text());
             assert_eq!(again.header("synod-txid"), Some(write.txid.to_string().as_str()), "{write:?} again");

@@ -41,6 +41,10 @@ impl<'s> Api<'s> {
         self.ok(&format!("GET {path}"), Value::Null)
     }
 
+    fn new_request_id(&self) -> String {
+        self.get("/v1/expiry")["request_id"].as_str().unwrap().to_owned()
+    }
+
     fn refuses(&self, request: &str, body: Value, status: u16, code: &str) {
         let (found, answer) = self.send(request, &body);
         assert_eq!((found, answer["error"]["code"].as_str()), (status, Some(code)), "{request}: {answer}");
@@ -84,7 +88,9 @@ fn programs_write_read_and_prove() {
     let sandbox = Sandbox::start();
     let (api, member) =
         (Api::start(&sandbox, PARTICIPANT, &["--api"]), Api::start(&sandbox, "members/member-1", &["--api"]));
-    let request = format!("PUT /v1/log/18446744073709551615?request_id={}", "aB".repeat(16));
+    let without_expiry = format!("PUT /v1/log/1?request_id={}", "ab".repeat(16));
+    api.refuses(&without_expiry, json!({"message": "unsafe"}), 400, "RequestIdWithoutExpiry");
+    let request = format!("PUT /v1/log/18446744073709551615?request_id={}", api.new_request_id().to_uppercase());
     let written = api.ok(&request, json!({"message": "grüße"}));
     assert_eq!(api.ok(&request, json!({"message": "grüße"})), written);
     api.refuses(&request, json!({"message": "other"}), 422, "RequestIdReused");
@@ -103,7 +109,7 @@ fn programs_write_read_and_prove() {
     api.ok("PUT /v1/groups/buyers", json!({"actors": [reader]}));
     assert_eq!(member.get(&private)["message"], "price");
 
-    let deletion = format!("DELETE /v1/log/1?request_id={}", "cd".repeat(16));
+    let deletion = format!("DELETE /v1/log/1?request_id={}", api.new_request_id());
     let deleted = api.ok(&deletion, Value::Null);
     api.refuses("GET /v1/log/1", Value::Null, 404, "KeyNotFound");
     api.ok("PUT /v1/log/1", json!({"message": "later"}));

@@ -59,7 +59,7 @@ fn one_write_at_two_nodes_at_once_is_done_once() {
     let [mut one, mut other] = [1, 2].map(|node| sandbox.client(node));
     let barrier = Barrier::new(2);
     for round in 0..50 {
-        let id = format!("{round:032x}");
+        let id = one.new_request_id().unwrap();
         let path = format!("/app/log/{round}");
         let send = |client: &mut synod_e2e::Client| {
             barrier.wait();

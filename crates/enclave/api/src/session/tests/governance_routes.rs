@@ -1,5 +1,6 @@
 use serde_json::json;
-use synod_governance::{Action, AddNode, NodeEntry, NodeRole, RemoveNode, Tables};
+use synod_governance::protocol::{PROTOCOL_7, PROTOCOL_8};
+use synod_governance::{Action, AddNode, NodeEntry, NodeRole, RemoveNode, SetProtocol, Tables};
 use synod_types::{AdapterId, NodeId};
 
 use crate::session::parliament::{Parliament, bytes};
@@ -10,7 +11,7 @@ async fn governance_requests_are_submitted_unchanged() {
     let mut parliament = Parliament::new();
     let lease = vec![Action::SetLease(synod_governance::SetLease { seconds: Some(60) })];
     let request = bytes(&parliament.proposal(0, lease, "why"));
-    let id = "synod-request-id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5\r\n";
+    let id = "synod-request-id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5-1\r\n";
     let (status, head, body) = parliament.ask(0, "POST", "/gov/requests", id, &request).await;
     assert_eq!((status, body.as_str()), (200, r#"{"proposal":1}"#));
     assert!(head.contains("synod-txid: 2.2"), "{head}");
@@ -23,6 +24,47 @@ async fn governance_requests_are_submitted_unchanged() {
     assert_eq!((handed.adapter, handed.actor), (AdapterId::GOVERNANCE, parliament.orgs[1].id));
     assert_eq!((&handed.calls[0][..], handed.calls.len()), (&b"abc"[..], 1));
     assert_eq!(handed.request_id.0, [0xa5; 16]);
+}
+
+/// The expiry with which the node gets a write that has these headers, or the code of its refusal.
+async fn expiry_of_write(parliament: &Parliament, headers: &str) -> String {
+    let (mut far, _task) = parliament.connect(1, crate::session::Protocol::Http1, 1 << 16);
+    let write = format!("POST /gov/requests HTTP/1.1\r\nhost: a\r\n{headers}content-length: 3\r\n\r\nabc");
+    tokio::io::AsyncWriteExt::write_all(&mut far, write.as_bytes()).await.unwrap();
+    settle().await;
+    if let Some(submitted) = parliament.world.submitted().concat().pop() {
+        return submitted.expiry.unwrap().to_string();
+    }
+    let mut response = vec![0; 4096];
+    let size = tokio::io::AsyncReadExt::read(&mut far, &mut response).await.unwrap();
+    let response = String::from_utf8_lossy(&response[..size]);
+    error_code(response.split_once("\r\n\r\n").unwrap().1)
+}
+
+#[tokio::test]
+async fn no_request_id_gets_a_fresh_expiry_under_protocol_8() {
+    let id = "synod-request-id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5";
+    let refused = "RequestIdWithoutExpiry";
+    let rows = [
+        (format!("{id}-14\r\n"), "14+60", "14+60"),
+        (format!("{id}-14\r\nsynod-expiry: 99+60\r\n"), "14+60", "14+60"),
+        (format!("{id}\r\nsynod-expiry: 14+60\r\n"), "14+60", "14+60"),
+        (format!("{id}\r\nsynod-expiry: 14+25\r\n"), "14+25", refused),
+        (format!("{id}\r\n"), "0+25", refused),
+        ("synod-expiry: 14+9\r\n".into(), "14+9", "14+9"),
+        (String::new(), "0+25", "0+25"),
+    ];
+    let mut parliament = Parliament::new();
+    for number in [PROTOCOL_7, PROTOCOL_8] {
+        let raise = parliament.propose(0, vec![Action::SetProtocol(SetProtocol { number })]);
+        parliament.accept(0, raise);
+        parliament.accept(1, raise);
+        assert_eq!(parliament.world.service.protocol(), number);
+        for (headers, before, after) in &rows {
+            let expected = if number == PROTOCOL_7 { before } else { after };
+            assert_eq!(expiry_of_write(&parliament, headers).await, *expected, "protocol {number}: {headers}");
+        }
+    }
 }
 
 #[tokio::test]

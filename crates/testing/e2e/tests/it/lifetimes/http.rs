@@ -68,7 +68,7 @@ impl Processes<'_> {
         Ok(response.json())
     }
 
-    /// Sends a request to random nodes with one ID, for as long as the manual allows.
+    /// Sends a request to random nodes with one ID and one expiry. Both have their own header, which all releases understand.
     pub fn call_adapter(&self, actor: Actor, request: &Request) -> Response {
         let method = match request.method {
             Method::Get => "GET",
@@ -81,9 +81,19 @@ impl Processes<'_> {
         let mut must_sign = self.consortium().requires_signatures && request.method != Method::Get;
         // Members may just have added the adapter, or have switched signed requests on.
         let is_early = |response: &Response| ["NoSuchAdapter", "SignatureRequired"].contains(&&*response.error_code());
+        let mut expiry = None;
         let attempt = || {
+            if expiry.is_none() && request.method != Method::Get {
+                let commit = self.probe(self.any_node(), "/node/commit");
+                if commit.status != 200 {
+                    return commit;
+                }
+                let committed: synod_types::TxId = commit.header("synod-txid").unwrap().parse().unwrap();
+                expiry = Some(synod_types::Expiry::of_new_request(committed.seqno));
+            }
             let mut call = Call::linearizable(method, &path, &request.body);
             call.headers.push(("synod-request-id", request_id.clone()));
+            call.headers.extend(expiry.map(|expiry| ("synod-expiry", expiry.to_string())));
             if must_sign {
                 call.headers.push(("synod-signature", self.signature(actor, &request_id, &call)));
             }

@@ -4,7 +4,6 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use synod_crypto::RequestIds;
 use synod_e2e::{Client, Response, Sandbox, wait_until};
 
 /// Two writers for each node. They also end when this is dropped.
@@ -53,7 +52,7 @@ impl Appends {
 
 /// Sends a command under one request ID until the response is final. The connection must outlive the workers.
 pub fn execute(client: &mut Client, command: &str) -> Response {
-    let id = RequestIds::new().next_id().to_hex();
+    let id = wait_until("the node names a transaction", || client.new_request_id().ok());
     wait_until("the response is final", || {
         let response = client.send("POST", "/app/probe/execute", &[("synod-request-id", &id)], command.as_bytes());
         Some(response.expect("the connection stays open")).filter(|it| ![429, 503, 504].contains(&it.status))
