@@ -26,7 +26,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from synod import Client, PemSigner, Service, SynodError, claims, models
-from synod._http import _aged, _load
+from synod._http import _load
 
 DIR, FIXTURES = Path(os.environ["SYNOD_DIR"]), Path(os.environ["FIXTURES"])
 FIRST_URL = os.environ["MEMBER_1_URL"]
@@ -66,9 +66,8 @@ def proxy(handle, handles_expiry: bool = False):
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
             def forward(body):
-                headers = {name: value for name, value in self.headers.items() if name == "synod-expiry"}
                 url = FIRST_URL + self.path
-                response = urllib3.request(self.command, url, body=body or None, headers=headers, timeout=60)
+                response = urllib3.request(self.command, url, body=body or None, timeout=60)
                 return response.status, response.data
 
             body = self.rfile.read(int(self.headers.get("content-length", 0)))
@@ -269,7 +268,8 @@ class Connections(Case):
         with proxy(lose_the_first) as url, Client(url) as client:
             txid = client.put_message(3, "once")
             self.assertEqual([json.loads(body)["txid"] for _, body in responses], [txid, txid])
-        self.assertEqual(*(first.put_message(3, "twice", request_id="ab" * 16) for _ in range(2)))
+        request_id = first.new_request_id()
+        self.assertEqual(*(first.put_message(3, "twice", request_id=request_id) for _ in range(2)))
 
     def test_each_write_runs_once_behind_a_balancer(self):
         responses = []
@@ -294,15 +294,16 @@ class Connections(Case):
         statuses = [502, 403, 403]
         with proxy(lambda *_: (statuses.pop(0), b"<html>")) as url, Client(url) as client:
             unknown, refused = (self.refuses("HttpError", client.put_message, 3, "") for _ in range(2))
-        self.assertEqual((unknown.may_have_run, len(unknown.request_id), refused.may_have_run), (True, 32, False))
+        self.assertEqual((unknown.may_have_run, refused.may_have_run), (True, False))
+        self.assertRegex(unknown.request_id, r"^[0-9a-f]{32}-\d+-\d+$")
         self.assertIn("may have run", unknown.hint)
 
-    def test_a_silent_connection_is_replaced_and_the_expiry_kept(self) -> None:
-        expiries, responses, is_over = [], [], threading.Event()
+    def test_a_silent_connection_is_replaced_and_the_id_kept(self) -> None:
+        paths, responses, is_over = [], [], threading.Event()
 
         def hold_the_first(request: BaseHTTPRequestHandler, body: bytes, forward: typing.Any) -> typing.Any:
-            expiries.append(request.headers["synod-expiry"])
-            if len(expiries) == 1:
+            paths.append(request.path)
+            if len(paths) == 1:
                 responses.append(forward(body))
                 is_over.wait()
                 return None
@@ -311,34 +312,39 @@ class Connections(Case):
         with proxy(hold_the_first) as url, Client(url) as client:
             try:
                 txid = client.put_message(3, "once")
-                client.put_message(3, "again", request_id="cd" * 16)
             finally:
                 is_over.set()
         self.assertEqual(json.loads(responses[0][1])["txid"], txid)
-        self.assertEqual(expiries[0], expiries[1])
-        self.assertEqual(expiries[0][-3:], "+60")
-        self.assertLessEqual(int(expiries[-1].partition("+")[2]), 25)
+        self.assertEqual(paths[0], paths[1])
 
-    def test_a_retry_that_has_waited_for_its_expiry_lives_shorter(self) -> None:
-        self.assertEqual(_aged("14+25", 0.9, "cd" * 16), "14+25")
-        self.assertEqual(_aged("14+25", 10.2, "cd" * 16), "14+15")
-        with self.assertRaises(SynodError) as raised:
-            _aged("14+25", 35, "cd" * 16)
-        self.assertTrue(raised.exception.may_have_run)
+    def test_another_client_repeats_a_write_with_the_id_in_its_error(self) -> None:
+        responses = []
 
-    def test_nodes_get_the_expiry_unless_the_gateway_has_none(self) -> None:
-        def with_expiry(status: int, document: object) -> typing.Any:
-            def handle(request: BaseHTTPRequestHandler, body: bytes, forward: typing.Any) -> typing.Any:
-                return (status, json.dumps(document).encode()) if request.path == "/v1/expiry" else forward(body)
+        def lose_all(_: BaseHTTPRequestHandler, body: bytes, forward: typing.Any) -> typing.Any:
+            responses.append(forward(body))
+            return 500, b"<html>"
 
-            return proxy(handle, handles_expiry=True)
+        with proxy(lose_all) as url, Client(url) as client:
+            error = self.refuses("HttpError", client.put_message, 3, "order")
+        first.put_message(3, "cancelled")
+        txid = first.put_message(3, "order", request_id=error.request_id)
+        self.assertEqual(json.loads(responses[0][1])["txid"], txid)
+        self.assertEqual(first.get_message(3).text, "cancelled")
 
-        with with_expiry(404, {}) as url, Client(url) as client:
-            client.put_message(3, "through an earlier gateway")
-        with with_expiry(200, {"new_request": "999999+60", "possible_retry": ""}) as url, Client(url) as client:
-            error = self.refuses("NoNodeAnswered", client.put_message, 3, "too early")
+    def test_no_id_gets_a_fresh_expiry(self) -> None:
+        first.put_message(3, "kept")
+        self.refuses("ArgumentNotValid", first.put_message, 3, "without an expiry", request_id="cd" * 16)
+        not_current = f"{'cd' * 16}-999999-{int(time.time())}"
+        error = self.refuses("RequestExpired", first.put_message, 3, "not current", request_id=not_current)
         self.assertTrue(error.may_have_run and "declined" not in str(error), error)
-        self.assertEqual(first.get_message(3).text, "through an earlier gateway")
+        self.assertEqual(first.get_message(3).text, "kept")
+
+    def test_a_gateway_that_issues_no_ids_is_named(self) -> None:
+        earlier = json.dumps({"new_request": "14+60", "possible_retry": "14+25"}).encode()
+        with proxy(lambda *_: (200, earlier), handles_expiry=True) as url, Client(url) as client:
+            error = self.refuses("InvalidResponse", client.put_message, 3, "")
+        self.assertIn("0.4.0", error.hint)
+        self.assertFalse(error.may_have_run)
 
     def test_errors_have_reasons(self):
         error = self.refuses(".*", first.dry_run, [{"action": "remove_node", "node": 9}])

@@ -2,7 +2,7 @@
 
 import { type Bytes, type Content, concat, digestBytes, fromBase64, type Key, toBase64, toHex, u64 } from "./bytes.js";
 import { SynodError } from "./error.js";
-import { Http, type HttpOptions, IS_NEW_ID } from "./http.js";
+import { Http, type HttpOptions } from "./http.js";
 import { KeyGuard, refuseKeys } from "./pasted-keys.js";
 import type { Schemas } from "./schemas.js";
 import type { Signer } from "./signer.js";
@@ -14,7 +14,7 @@ export interface ClientOptions extends HttpOptions {
 }
 
 export interface WriteOptions {
-  /** To repeat a write yourself within 30 s, pass the same 32 hexadecimal digits each time. By default random. */
+  /** To repeat a write yourself, pass the ID from its error, or one from `newRequestId`. By default a new one. */
   requestId?: string;
 }
 
@@ -36,7 +36,7 @@ export interface Message {
  * A client of one gateway. Each failure is a `SynodError`.
  *
  * The client repeats a request after a broken or silent connection, and after the statuses 502 to 504. Each write
- * carries a request ID and an expiry, so it is executed once.
+ * carries a request ID, so it is executed once.
  *
  * A private key looks like an actor's ID, so the client sends only IDs that the network has published.
  */
@@ -52,7 +52,12 @@ export class Client {
     this.#network = options.network === undefined ? undefined : digestBytes(options.network);
   }
 
-  /** Values for the header `synod-expiry`, for writes that you send without this client. */
+  /** The ID for a write that begins within some seconds. However late you repeat it, it runs at most once. */
+  async newRequestId(): Promise<string> {
+    return this.#http.newRequestId();
+  }
+
+  /** A request ID with its expiry, for writes that you send without this client. */
   async getExpiry(): Promise<Schemas["Expiries"]> {
     return this.#http.call<"get_expiry">("GET", "expiry");
   }
@@ -61,7 +66,8 @@ export class Client {
 
   /** Writes a message of up to 64 KiB that all actors can read. Returns the ID of the committed transaction. */
   async putMessage(key: Key, message: Content, options: WriteOptions = {}): Promise<string> {
-    return (await this.#http.call<"put_message">("PUT", `log/${u64(key)}`, once(options), encoded(message))).txid;
+    const query = await this.#once(options);
+    return (await this.#http.call<"put_message">("PUT", `log/${u64(key)}`, query, encoded(message))).txid;
   }
 
   /** Reads the latest message at a key. */
@@ -71,14 +77,16 @@ export class Client {
 
   /** Deletes a message from the state. Old blocks and backups keep it. Returns the ID of the committed transaction. */
   async deleteMessage(key: Key, options: WriteOptions = {}): Promise<string> {
-    return (await this.#http.call<"delete_message">("DELETE", `log/${u64(key)}`, once(options))).txid;
+    const query = await this.#once(options);
+    return (await this.#http.call<"delete_message">("DELETE", `log/${u64(key)}`, query)).txid;
   }
 
   /** Writes a message for `readers`: names or IDs of actors, `group:NAME` or `everyone`. Each author has its own keys. */
   async putPrivateMessage(key: Key, message: Content, readers: string[], options: WriteOptions = {}): Promise<string> {
     await this.#guard.checkActors(readers);
     const body = { ...encoded(message), readers };
-    return (await this.#http.call<"put_private_message">("PUT", `private-log/${u64(key)}`, once(options), body)).txid;
+    const query = await this.#once(options);
+    return (await this.#http.call<"put_private_message">("PUT", `private-log/${u64(key)}`, query, body)).txid;
   }
 
   /** Reads a private message, by default of the gateway's actor. */
@@ -89,14 +97,16 @@ export class Client {
 
   /** Like `deleteMessage`, for a private message of the gateway's actor. */
   async deletePrivateMessage(key: Key, options: WriteOptions = {}): Promise<string> {
-    return (await this.#http.call<"delete_private_message">("DELETE", `private-log/${u64(key)}`, once(options))).txid;
+    const query = await this.#once(options);
+    return (await this.#http.call<"delete_private_message">("DELETE", `private-log/${u64(key)}`, query)).txid;
   }
 
   /** Replaces a group of readers. */
   async putGroup(name: string, actors: string[], options: WriteOptions = {}): Promise<string> {
     await this.#guard.checkActors(actors);
     const path = `groups/${encodeURIComponent(name)}`;
-    return (await this.#http.call<"put_group">("PUT", path, once(options), { actors })).txid;
+    const query = await this.#once(options);
+    return (await this.#http.call<"put_group">("PUT", path, query, { actors })).txid;
   }
 
   // Bitcoin
@@ -109,17 +119,20 @@ export class Client {
   /** The deposit address of an Ethereum account. Ask again before each deposit. */
   async createBitcoinAddress(account: string, options: WriteOptions = {}): Promise<Schemas["StatedBitcoinDepositAddress"]> {
     refuseKeys(account);
-    return this.#http.call<"create_bitcoin_address">("POST", "bitcoin/addresses", once(options), { account });
+    const query = await this.#once(options);
+    return this.#http.call<"create_bitcoin_address">("POST", "bitcoin/addresses", query, { account });
   }
 
   /** States the vault's address and descriptor in a transaction, which has a receipt. */
   async stateBitcoinVault(options: WriteOptions = {}): Promise<Schemas["StatedBitcoinVaultAddress"]> {
-    return this.#http.call<"state_bitcoin_vault">("POST", "bitcoin/vault", once(options));
+    const query = await this.#once(options);
+    return this.#http.call<"state_bitcoin_vault">("POST", "bitcoin/vault", query);
   }
 
   /** States the vault's value and its debts in a transaction, which has a receipt. */
   async stateBitcoinReserves(options: WriteOptions = {}): Promise<Schemas["StatedBitcoinReserves"]> {
-    return this.#http.call<"state_bitcoin_reserves">("POST", "bitcoin/reserves", once(options));
+    const query = await this.#once(options);
+    return this.#http.call<"state_bitcoin_reserves">("POST", "bitcoin/reserves", query);
   }
 
   /** The latest 100 deposits below the number `before` to this actor's addresses and to the reserve. */
@@ -152,7 +165,7 @@ export class Client {
     // JSON would turn NaN into null, and the payload would never expire.
     const expiry = options.expiresAt === undefined ? {} : { expires_at: Number(u64(options.expiresAt)) };
     await this.#guard.checkActors(holders);
-    const body = { content: toBase64(content), holders, ...expiry, ...once(options) };
+    const body = { content: toBase64(content), holders, ...expiry, ...(await this.#once(options)) };
     return this.#http.call<"create_payload">("POST", "payloads", undefined, body);
   }
 
@@ -174,7 +187,8 @@ export class Client {
 
   /** Deletes the content of a payload. Its record stays. */
   async deletePayload(id: Key, options: WriteOptions = {}): Promise<Schemas["Payload"]> {
-    return this.#http.call<"delete_payload">("DELETE", `payloads/${u64(id)}`, once(options));
+    const query = await this.#once(options);
+    return this.#http.call<"delete_payload">("DELETE", `payloads/${u64(id)}`, query);
   }
 
   /** Whether the nodes of the holders confirm that a deleted payload is gone. */
@@ -304,14 +318,16 @@ export class Client {
   async propose(proposal: Schemas["NewProposal"], signer?: Signer, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     if (signer) return this.#sign(signer, { proposal }, options);
     await this.#guard.checkGovernance(proposal);
-    return this.#http.call<"propose">("POST", "proposals", once(options), proposal);
+    const query = await this.#once(options);
+    return this.#http.call<"propose">("POST", "proposals", query, proposal);
   }
 
   /** Casts a ballot. Without a `signer`, the gateway signs. */
   async vote({ proposal, choice, digest }: NewBallot, signer?: Signer, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     const ballot = { proposal, choice, digest: toHex(digestBytes(digest)) };
     if (signer) return this.#sign(signer, { ballot }, options);
-    return this.#http.call<"vote">("POST", "ballots", once(options), ballot);
+    const query = await this.#once(options);
+    return this.#http.call<"vote">("POST", "ballots", query, ballot);
   }
 
   /** Withdraws a proposal of the signer's organisation. */
@@ -343,12 +359,20 @@ export class Client {
   /** Submits a prepared statement with the signature of its `toBeSigned`. */
   async submitStatement(statement: Uint8Array, signature: Uint8Array, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     const body = { statement: toBase64(statement), signature: toBase64(signature) };
-    return this.#http.call<"submit_statement">("POST", "statements/submit", once(options), body);
+    const query = await this.#once(options);
+    return this.#http.call<"submit_statement">("POST", "statements/submit", query, body);
   }
 
   async #sign(signer: Signer, statement: NewStatement, options: WriteOptions = {}): Promise<Schemas["Submitted"]> {
     const prepared = await this.prepareStatement(signer.certificates, statement);
     return this.submitStatement(prepared.statement, await signer.sign(prepared.toBeSigned), options);
+  }
+
+  async #once({ requestId }: WriteOptions): Promise<{ request_id: string }> {
+    if (!requestId) return { request_id: await this.newRequestId() };
+    if (/^[0-9a-f]{32}-\d+-\d+$/i.test(requestId)) return { request_id: requestId };
+    const hint = "take the ID from newRequestId(), or from the error of the write that you repeat";
+    throw new SynodError("ArgumentNotValid", "the request ID has no expiry", hint);
   }
 }
 
@@ -359,10 +383,6 @@ function ethereumPath(instance: string, hash: string): string {
 /** An unset flag is left out, because an earlier gateway refuses parameters that it does not know. */
 function certifiedFlag({ certified }: { certified?: boolean }): { certified?: true } {
   return certified ? { certified: true } : {};
-}
-
-function once({ requestId }: WriteOptions) {
-  return { request_id: requestId ?? toHex(crypto.getRandomValues(new Uint8Array(16))), [IS_NEW_ID]: !requestId };
 }
 
 function encoded(message: Content): Schemas["NewMessage"] {

@@ -1,5 +1,6 @@
 /** Requests to a gateway. Its URL can contain a token, so no error names the URL or keeps an error of `fetch`. */
 
+import { toHex } from "./bytes.js";
 import { SynodError } from "./error.js";
 import type { operations } from "./openapi.js";
 import type { Schemas } from "./schemas.js";
@@ -20,14 +21,11 @@ type Body<O extends Operation> = operations[O] extends { requestBody: { content:
   ? B
   : never;
 
-/** Marks the query or the body of a write whose request ID was never sent before. */
-export const IS_NEW_ID = Symbol("is new ID");
-
 export class Http {
   readonly #url: string;
   readonly #options: HttpOptions;
-  /** The gateway's last expiries, or null if it has none, and when they arrived. */
-  #expiries: { values: Schemas["Expiries"] | null; at: number } | undefined;
+  /** What follows the random digits in the gateway's last request ID, and when it arrived. */
+  #expiry: { text: string; at: number } | undefined;
 
   constructor(url: string | URL, options: HttpOptions) {
     this.#url = `${url}`.trim().replace(/\/+$/, "");
@@ -73,15 +71,6 @@ export class Http {
     // Unlike `performance.now`, this clock goes on while the machine sleeps.
     const retriesEnd = Date.now() + Math.min(timeoutMs, RETRY_MS_MAX + 1000 * waitSeconds);
     const end = performance.now() + timeoutMs;
-    if (requestId) {
-      const isNewId = [query, body].some((part) => (part as { [IS_NEW_ID]?: boolean } | undefined)?.[IS_NEW_ID]);
-      const askedAt = Date.now();
-      const expiries = await this.#currentExpiries();
-      if (expiries) {
-        const expiry = isNewId ? expiries.new_request : aged(expiries.possible_retry, Date.now() - askedAt, requestId);
-        headers.set("synod-expiry", expiry);
-      }
-    }
     const request: RequestInit = { method, headers, body: text, redirect: "manual" };
     const expectedMs = 1000 * waitSeconds + (text?.length ?? 0) / BYTES_PER_MS_MIN;
     const pauses = [...PAUSES_MS];
@@ -101,7 +90,8 @@ export class Http {
       isUncertain ||= status < 300 || status >= 500 || outcome.code === "RequestIdReused";
       const wasSilent = isImpatient && outcome.code === "Timeout";
       if (wasSilent) silenceMs *= 2;
-      const isTemporary = wasSilent || outcome.code === "ConnectionFailed" || [502, 503, 504].includes(status);
+      const isUnavailable = [502, 503, 504].includes(status) && outcome.code !== "RequestExpired";
+      const isTemporary = wasSilent || outcome.code === "ConnectionFailed" || isUnavailable;
       const pause = isTemporary ? pauses.shift() : 0;
       if (pause && Date.now() + pause < retriesEnd) {
         await new Promise((resolve) => setTimeout(resolve, pause));
@@ -111,21 +101,22 @@ export class Http {
     }
   }
 
-  /** The expiries for a write that begins now. The clock decides only when to ask the gateway again. */
-  async #currentExpiries(): Promise<Schemas["Expiries"] | null> {
-    const known = this.#expiries;
-    if (known && Math.abs(Date.now() - known.at) <= EXPIRIES_MS_MAX) return known.values;
-    let values = null;
-    try {
-      values = await this.call<"get_expiry">("GET", "expiry");
-    } catch (error) {
-      const status = (error instanceof SynodError && error.status) || 0;
-      if (status < 400 || status >= 500) throw error;
-      // An earlier gateway lacks the operation. After another refusal, that of the write explains more.
-      if (status !== 404) return null;
+  /** Random digits with the gateway's latest expiry. The clock decides only when to ask the gateway again. */
+  async newRequestId(): Promise<string> {
+    if (!this.#expiry || Math.abs(Date.now() - this.#expiry.at) > EXPIRY_MS_MAX) {
+      const text = await this.#askForExpiry();
+      this.#expiry = { text, at: Date.now() };
     }
-    this.#expiries = { values, at: Date.now() };
-    return values;
+    return `${toHex(crypto.getRandomValues(new Uint8Array(16)))}-${this.#expiry.text}`;
+  }
+
+  async #askForExpiry(): Promise<string> {
+    const { request_id: issued } = await this.call<"get_expiry">("GET", "expiry");
+    if (typeof issued !== "string") {
+      const hint = "check the gateway's URL, and that the gateway has release 0.4.0 or later";
+      throw new SynodError("InvalidResponse", "the gateway issues no request IDs", hint, 200);
+    }
+    return issued.slice(issued.indexOf("-") + 1);
   }
 
   async #token(): Promise<string> {
@@ -163,15 +154,6 @@ export class Http {
       clearTimeout(deadline);
     }
   }
-}
-
-/** The expiry of a possible retry that has waited for it. The ID of the earlier attempt has aged meanwhile. */
-function aged(expiry: string, waitedMs: number, requestId: string): string {
-  const parts = /^(\d+)\+(\d+)$/.exec(expiry);
-  if (!parts) return expiry;
-  const lifetime = Number(parts[2]) - Math.max(Math.floor(waitedMs / 1000), 0);
-  if (lifetime >= 1) return `${parts[1]}+${lifetime}`;
-  throw uncertain(new SynodError("Timeout", "the gateway has not responded in time", CHECK_URL), requestId);
 }
 
 function uncertain({ code, message, hint, status, reasons }: SynodError, requestId: string): SynodError {
@@ -216,14 +198,14 @@ const TIMEOUT_MS_MAX = 86_400_000;
 const WAIT_SECONDS_MAX = 25;
 /** The pause before each retry: enough for a gateway to restart. */
 const PAUSES_MS = [50, 250, 1000, 3000];
-/** The ledger remembers a request ID for 60 s, of which the gateway's own retries may take 30 s. */
+/** The gateway's own retries may take 30 s more, and its error explains more than a timeout. */
 const RETRY_MS_MAX = 30_000;
 /** How long the first attempt waits for a response: longer than an election. */
 const SILENCE_MS_FIRST = 5000;
 /** A large body may take as long as on a line of 256 kbit/s. */
 const BYTES_PER_MS_MIN = 32;
-/** How long the gateway's expiries serve for new writes, whose lifetime is shorter by as much. */
-const EXPIRIES_MS_MAX = 5000;
+/** How long the gateway's expiry serves for new writes, whose lifetime is shorter by as much. */
+const EXPIRY_MS_MAX = 5000;
 /** The gateway accepts no shorter token. Shorter parts of a path are a proxy's prefix. */
 const TOKEN_SIZE_MIN = 16;
 /** Enough for the gateway's own texts. */

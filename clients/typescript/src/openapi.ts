@@ -266,7 +266,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Values for the header synod-expiry of a write that begins within some seconds. */
+        /** A request ID with its expiry, for a write that begins within some seconds. */
         get: operations["get_expiry"];
         put?: never;
         post?: never;
@@ -866,12 +866,12 @@ export interface components {
             network: components["schemas"]["Digest"];
             nodes: components["schemas"]["Attestation"][];
         };
-        /** @description A write that keeps its request ID and its expiry runs at most once, however late a copy arrives. */
+        /** @description A write that keeps its request ID runs at most once, however late it is repeated. */
         Expiries: {
-            /** @description For a request ID that was never sent. */
+            /** @description The same expiry as a value of the header `synod-expiry`, for all attempts of a new ID that has only 32 digits. */
             new_request: string;
-            /** @description For a request ID that may have been sent in the last 30 s, with another expiry or with none. */
-            possible_retry: string;
+            /** @description A new ID. For further writes in the next seconds, replace its first 32 digits with other random ones. */
+            request_id: components["schemas"]["RequestId"];
         };
         /** @description A message, the record of a payload, or an event. */
         FeedChange: {
@@ -1153,7 +1153,7 @@ export interface components {
             /** @description Only with the parameter `cosigners`. */
             verified?: components["schemas"]["VerifiedCertificate"] | null;
         };
-        /** @description Random digits. A retry of a write with the same ones is not executed again, and gets the first response. */
+        /** @description An ID from GET /v1/expiry. A repetition of a write with the same ID gets the first response or an error. */
         RequestId: string;
         /** @description Rules by which a member votes automatically. */
         RuleList: {

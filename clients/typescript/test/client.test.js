@@ -54,9 +54,7 @@ async function decide(actions) {
 async function proxy(t, handle, handlesExpiry = false) {
   const server = createServer(async (request, response) => {
     const forward = async (body) => {
-      const { method, headers: { "synod-expiry": expiry } } = request;
-      const headers = expiry ? { "synod-expiry": expiry } : {};
-      const forwarded = await fetch(MEMBER_1_URL + request.url, { method, headers, body: body || undefined });
+      const forwarded = await fetch(MEMBER_1_URL + request.url, { method: request.method, body: body || undefined });
       return [forwarded.status, await forwarded.text()];
     };
     const isPassedOn = request.url.endsWith("/v1/expiry") && !handlesExpiry;
@@ -180,7 +178,8 @@ test("a write survives a broken connection once", async (t) => {
   const client = new Client(await proxy(t, loseTheFirst));
   const txid = await client.putMessage(3, "once");
   assert.deepEqual(responses.splice(0).map(([, body]) => JSON.parse(body).txid), [txid, txid]);
-  const write = () => first.putMessage(3, "twice", { requestId: "ab".repeat(16) });
+  const requestId = await first.newRequestId();
+  const write = () => first.putMessage(3, "twice", { requestId });
   assert.equal(await write(), await write());
 });
 
@@ -203,37 +202,50 @@ test("an error says when a write may have run", async (t) => {
   const client = new Client(await proxy(t, () => [statuses.shift(), "<html>"]));
   const unknown = await refuses("HttpError", client.putMessage(3, ""));
   const refused = await refuses("HttpError", client.putMessage(3, ""));
-  assert.deepEqual([unknown.mayHaveRun, unknown.requestId.length, refused.mayHaveRun], [true, 32, false]);
+  assert.deepEqual([unknown.mayHaveRun, refused.mayHaveRun], [true, false]);
+  assert.match(unknown.requestId, /^[0-9a-f]{32}-\d+-\d+$/);
   assert.match(unknown.hint, /may have run/);
 });
 
-test("a silent connection is replaced, and the expiry kept", async (t) => {
-  const [expiries, responses] = [[], []];
+test("a silent connection is replaced, and the ID kept", async (t) => {
+  const [urls, responses] = [[], []];
   const holdTheFirst = async (request, body, forward) => {
-    const isFirst = expiries.push(request.headers["synod-expiry"]) === 1;
+    const isFirst = urls.push(request.url) === 1;
     responses.push(await forward(body));
     return isFirst ? new Promise(() => {}) : responses.at(-1);
   };
   const client = new Client(await proxy(t, holdTheFirst));
   const txid = await client.putMessage(3, "once");
-  await client.putMessage(3, "again", { requestId: "cd".repeat(16) });
   assert.equal(JSON.parse(responses[0][1]).txid, txid);
-  assert.equal(expiries[0], expiries[1]);
-  assert.equal(expiries[0].slice(-3), "+60");
-  assert.ok(Number(expiries.at(-1).split("+")[1]) <= 25);
+  assert.equal(urls[0], urls[1]);
 });
 
-test("nodes get the expiry, unless the gateway has none", async (t) => {
-  const withExpiry = async (status, document) => {
-    const handle = (request, body, forward) =>
-      request.url === "/v1/expiry" ? [status, JSON.stringify(document)] : forward(body);
-    return new Client(await proxy(t, handle, true));
+test("another client repeats a write with the ID in its error", async (t) => {
+  const responses = [];
+  const loseAll = async (_, body, forward) => {
+    responses.push(await forward(body));
+    return [500, "<html>"];
   };
-  await (await withExpiry(404, {})).putMessage(3, "through an earlier gateway");
-  const early = await withExpiry(200, { new_request: "999999+60", possible_retry: "" });
-  const error = await refuses("NoNodeAnswered", early.putMessage(3, "too early"));
+  const { requestId } = await refuses("HttpError", new Client(await proxy(t, loseAll)).putMessage(3, "order"));
+  await first.putMessage(3, "cancelled");
+  assert.equal(await first.putMessage(3, "order", { requestId }), JSON.parse(responses[0][1]).txid);
+  assert.equal((await first.getMessage(3)).text, "cancelled");
+});
+
+test("no ID gets a fresh expiry", async () => {
+  await first.putMessage(3, "kept");
+  await refuses("ArgumentNotValid", first.putMessage(3, "without an expiry", { requestId: "cd".repeat(16) }));
+  const requestId = `${"cd".repeat(16)}-999999-${Math.floor(Date.now() / 1000)}`;
+  const error = await refuses("RequestExpired", first.putMessage(3, "not current", { requestId }));
   assert.ok(error.mayHaveRun && !error.message.includes("declined"), error);
-  assert.equal((await first.getMessage(3)).text, "through an earlier gateway");
+  assert.equal((await first.getMessage(3)).text, "kept");
+});
+
+test("a gateway that issues no IDs is named", async (t) => {
+  const earlier = JSON.stringify({ new_request: "14+60", possible_retry: "14+25" });
+  const client = new Client(await proxy(t, () => [200, earlier], true));
+  const error = await refuses("InvalidResponse", client.putMessage(3, ""));
+  assert.ok(error.hint.includes("0.4.0") && !error.mayHaveRun, error);
 });
 
 test("errors have reasons", async () => {

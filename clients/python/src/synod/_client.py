@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
-import secrets
+import re
 import ssl
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import asdict, dataclass
@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from . import _login, _statement, models
 from ._error import SynodError
-from ._http import Http, NewId
+from ._http import Http
 from ._pasted_keys import KeyGuard, refuse_keys
 from ._signer import Signer
 from ._values import digest_bytes, to_base64, to_bytes, u64
@@ -29,8 +29,8 @@ class Client:
     - `tls` is for a private CA.
 
     The client repeats a request after a broken or silent connection, and after the statuses 502 to 504. Each write
-    carries a `request_id` and an expiry, so it is executed once. To repeat one yourself within 30 s, pass the same 32
-    random hexadecimal digits.
+    carries a `request_id`, so it is executed once. To repeat one yourself, pass the ID from its error, or one that you
+    have taken from `new_request_id` before the first attempt.
 
     A private key looks like an actor's ID, so the client sends only IDs that the network has published.
     """
@@ -58,8 +58,12 @@ class Client:
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    def new_request_id(self) -> str:
+        """The ID for a write that begins within some seconds. However late you repeat it, it runs at most once."""
+        return self._http.new_request_id()
+
     def get_expiry(self) -> models.Expiries:
-        """Values for the header `synod-expiry`, for writes that you send without this client."""
+        """A request ID with its expiry, for writes that you send without this client."""
         return self._http.call(models.Expiries, "GET", "expiry")
 
     # The log
@@ -74,7 +78,7 @@ class Client:
 
     def delete_message(self, key: int, *, request_id: str | None = None) -> str:
         """Deletes a message from the state. Old blocks and backups keep it. Returns the ID of the transaction."""
-        return self._http.call(str, "DELETE", f"log/{u64(key)}", field="txid", request_id=_once(request_id))
+        return self._http.call(str, "DELETE", f"log/{u64(key)}", field="txid", request_id=self._once(request_id))
 
     def put_private_message(
         self, key: int, message: str | bytes, readers: Iterable[str], *, request_id: str | None = None
@@ -94,7 +98,8 @@ class Client:
 
     def delete_private_message(self, key: int, *, request_id: str | None = None) -> str:
         """Like `delete_message`, for a private message of the gateway's actor."""
-        return self._http.call(str, "DELETE", f"private-log/{u64(key)}", field="txid", request_id=_once(request_id))
+        request_id = self._once(request_id)
+        return self._http.call(str, "DELETE", f"private-log/{u64(key)}", field="txid", request_id=request_id)
 
     def put_group(self, name: str, actors: Iterable[str], *, request_id: str | None = None) -> str:
         """Replaces a group of readers."""
@@ -118,16 +123,18 @@ class Client:
             "POST",
             "bitcoin/addresses",
             {"account": account},
-            request_id=_once(request_id),
+            request_id=self._once(request_id),
         )
 
     def state_bitcoin_vault(self, *, request_id: str | None = None) -> models.StatedBitcoinVaultAddress:
         """States the vault's address and descriptor in a transaction, which has a receipt."""
-        return self._http.call(models.StatedBitcoinVaultAddress, "POST", "bitcoin/vault", request_id=_once(request_id))
+        request_id = self._once(request_id)
+        return self._http.call(models.StatedBitcoinVaultAddress, "POST", "bitcoin/vault", request_id=request_id)
 
     def state_bitcoin_reserves(self, *, request_id: str | None = None) -> models.StatedBitcoinReserves:
         """States the vault's value and its debts in a transaction, which has a receipt."""
-        return self._http.call(models.StatedBitcoinReserves, "POST", "bitcoin/reserves", request_id=_once(request_id))
+        request_id = self._once(request_id)
+        return self._http.call(models.StatedBitcoinReserves, "POST", "bitcoin/reserves", request_id=request_id)
 
     def list_bitcoin_deposits(self, *, before: int | None = None) -> list[models.BitcoinDeposit]:
         """The latest 100 deposits below the number `before` to this actor's addresses and to the reserve."""
@@ -167,7 +174,7 @@ class Client:
         body: dict[str, Any] = {
             "content": to_base64(content),
             "holders": list(holders),
-            "request_id": _once(request_id),
+            "request_id": self._once(request_id),
         }
         # An earlier gateway refuses the field, even if it is null.
         if expires_at is not None:
@@ -189,7 +196,7 @@ class Client:
 
     def delete_payload(self, id: int, *, request_id: str | None = None) -> models.Payload:
         """Deletes the content of a payload. Its record stays."""
-        return self._http.call(models.Payload, "DELETE", f"payloads/{u64(id)}", request_id=_once(request_id))
+        return self._http.call(models.Payload, "DELETE", f"payloads/{u64(id)}", request_id=self._once(request_id))
 
     def get_payload_erasure(self, id: int) -> models.PayloadErasure:
         """Whether the nodes of the holders confirm that a deleted payload is gone."""
@@ -338,7 +345,7 @@ class Client:
         proposal = models.NewProposal(actions=[dict(action) for action in actions], note=note, expires=expires)
         if signer is None:
             self._guard.check_governance(proposal)
-            return self._http.call(models.Submitted, "POST", "proposals", proposal, request_id=_once(request_id))
+            return self._http.call(models.Submitted, "POST", "proposals", proposal, request_id=self._once(request_id))
         return self._sign(signer, {"proposal": proposal}, request_id)
 
     def vote(
@@ -353,7 +360,7 @@ class Client:
         """Votes on the proposal that you have read, which has `digest`. Without a `signer`, the gateway signs."""
         ballot = models.NewBallot(proposal=u64(proposal), choice=choice, digest=digest_bytes(digest).hex())
         if signer is None:
-            return self._http.call(models.Submitted, "POST", "ballots", ballot, request_id=_once(request_id))
+            return self._http.call(models.Submitted, "POST", "ballots", ballot, request_id=self._once(request_id))
         return self._sign(signer, {"ballot": ballot}, request_id)
 
     def withdraw(self, proposal: int, *, signer: Signer) -> models.Submitted:
@@ -382,14 +389,22 @@ class Client:
     ) -> models.Submitted:
         """Submits a prepared statement with the signature of its `to_be_signed`."""
         body = {"statement": to_base64(statement), "signature": to_base64(signature)}
-        return self._http.call(models.Submitted, "POST", "statements/submit", body, request_id=_once(request_id))
+        return self._http.call(models.Submitted, "POST", "statements/submit", body, request_id=self._once(request_id))
 
     def _sign(self, signer: Signer, statement: models.NewStatement, request_id: str | None = None) -> models.Submitted:
         prepared = self.prepare_statement(signer.certificates, statement)
         return self.submit_statement(prepared.statement, signer.sign(prepared.to_be_signed), request_id=request_id)
 
     def _write(self, path: str, body: object, request_id: str | None) -> str:
-        return self._http.call(str, "PUT", path, body, field="txid", request_id=_once(request_id))
+        return self._http.call(str, "PUT", path, body, field="txid", request_id=self._once(request_id))
+
+    def _once(self, request_id: str | None) -> str:
+        if not request_id:
+            return self.new_request_id()
+        if not re.fullmatch(r"[0-9a-fA-F]{32}-[0-9]+-[0-9]+", request_id):
+            hint = "take the ID from new_request_id(), or from the error of the write that you repeat"
+            raise SynodError("ArgumentNotValid", "the request ID has no expiry", hint)
+        return request_id
 
 
 @dataclass(frozen=True)
@@ -408,10 +423,6 @@ class _Receipt:
     txid: str
     receipt: bytes
     event: models.EventProof | None = None
-
-
-def _once(request_id: str | None) -> str:
-    return request_id or NewId(secrets.token_hex(16))
 
 
 def _flag(is_set: bool) -> str | None:

@@ -13,19 +13,15 @@ import time
 import types
 import typing
 from collections.abc import Callable, Iterator
+from secrets import token_hex
 from typing import Any, TypeVar
 from urllib.parse import urlencode
 
 import urllib3
 
 from ._error import Reason, SynodError
-from .models import Expiries
 
 T = TypeVar("T")
-
-
-class NewId(str):
-    """A request ID that was never sent before."""
 
 
 class Http:
@@ -45,8 +41,8 @@ class Http:
         self._pool = urllib3.PoolManager(
             ssl_context=tls, retries=False, maxsize=_IDLE_CONNECTIONS_MAX, socket_options=_socket_options()
         )
-        # The gateway's last expiries, or None if it has none, and when they arrived.
-        self._expiries: tuple[Expiries | None, float] | None = None
+        # What follows the random digits in the gateway's last request ID, and when it arrived.
+        self._expiry: tuple[str, float] | None = None
 
     def close(self) -> None:
         self._pool.clear()
@@ -72,8 +68,6 @@ class Http:
         data = None if body is None else json.dumps(body, ensure_ascii=False).encode()
         if data:
             headers["content-type"] = "application/json"
-        if request_id and (expiry := self._expiry(request_id)):
-            headers["synod-expiry"] = expiry
         wait = max(query.get("wait", 0), 0)
         attempts = _Attempts(start, self._timeout, wait, len(data or b""))
         is_uncertain = False
@@ -94,50 +88,33 @@ class Http:
             is_uncertain |= not 300 <= (failure.status or 0) < 500 or failure.code == "RequestIdReused"
             if failure.code == "Timeout":
                 attempts.note_silence()
+            elif failure.code == "RequestExpired":
+                break
             elif failure.code != "ConnectionFailed" and failure.status not in (502, 503, 504):
                 break
         if request_id and is_uncertain:
             failure.may_have_run = True
-            failure.request_id = str(request_id)
+            failure.request_id = request_id
             failure.hint = _MAY_HAVE_RUN + (failure.hint or _CHECK_URL).removeprefix(_MAY_HAVE_RUN)
         raise failure
 
-    def _expiry(self, request_id: str) -> str | None:
-        """The expiry for all attempts of a write. The clock decides only when to ask the gateway again."""
-        known = self._expiries
+    def new_request_id(self) -> str:
+        """Random digits with the gateway's latest expiry. The clock decides only when to ask the gateway again."""
+        known = self._expiry
         # Unlike `time.monotonic`, this clock goes on while the machine sleeps.
-        began_at = time.time()
-        if known is None or not 0 <= time.time() - known[1] <= _EXPIRIES_SECONDS_MAX:
-            try:
-                known = self.call(Expiries, "GET", "expiry"), time.time()
-            except SynodError as error:
-                if not 400 <= (error.status or 0) < 500:
-                    raise
-                # An earlier gateway lacks the operation. After another refusal, that of the write explains more.
-                if error.status != 404:
-                    return None
-                known = None, time.time()
-            self._expiries = known
-        expiries = known[0]
-        if expiries is None:
-            return None
-        if isinstance(request_id, NewId):
-            return expiries.new_request
-        return _aged(expiries.possible_retry, time.time() - began_at, request_id)
+        if known is None or not 0 <= time.time() - known[1] <= _EXPIRY_SECONDS_MAX:
+            known = self._ask_for_expiry(), time.time()
+            self._expiry = known
+        return f"{token_hex(16)}-{known[0]}"
 
-
-def _aged(expiry: str, waited: float, request_id: str) -> str:
-    """The expiry of a possible retry that has `waited` for it. The ID of the earlier attempt has aged meanwhile."""
-    parts = re.fullmatch(r"(\d+)\+(\d+)", expiry)
-    if parts is None:
-        return expiry
-    lifetime = int(parts[2]) - max(int(waited), 0)
-    if lifetime < 1:
-        failure = SynodError("Timeout", "the gateway has not responded in time", _MAY_HAVE_RUN + _CHECK_URL)
-        failure.may_have_run = True
-        failure.request_id = str(request_id)
-        raise failure
-    return f"{parts[1]}+{lifetime}"
+    def _ask_for_expiry(self) -> str:
+        try:
+            issued = self.call(str, "GET", "expiry", field="request_id")
+        except SynodError as error:
+            if error.status in (200, 404):
+                error.hint = "check the gateway's URL, and that the gateway has release 0.4.0 or later"
+            raise
+        return issued.partition("-")[2]
 
 
 class _Attempts:
@@ -238,20 +215,20 @@ _CHECK_URL = "check the gateway's URL, and that the gateway runs"
 _MAY_HAVE_RUN = "the write may have run; "
 # Seconds before each retry: enough for a gateway to restart.
 _PAUSES = (0.05, 0.25, 1.0, 3.0)
-# The ledger remembers a request ID for 60 s, of which the gateway's own retries may take 30 s.
+# The gateway's own retries may take 30 s more, and its error explains more than a timeout.
 _RETRY_SECONDS_MAX = 30
 # How long the first attempt waits for a response: longer than an election.
 _SILENCE_SECONDS_FIRST = 5.0
 # Enough for three packets that open a connection. Later ones are ever further apart, so a new attempt is quicker.
 _CONNECT_SECONDS_MAX = 5.0
-# The time of an attempt whose expiry has arrived at the last moment. urllib3 refuses a timeout of zero.
+# The time of an attempt that begins at the last moment. urllib3 refuses a timeout of zero.
 _ATTEMPT_SECONDS_MIN = 0.001
 # A large body may take as long as on a line of 256 kbit/s.
 _BYTES_PER_SECOND_MIN = 32_000
 # Ends a connection after 11 s without a sign of life, even during the last attempt.
 _KEEP_ALIVE = {"TCP_KEEPIDLE": 5, "TCP_KEEPINTVL": 2, "TCP_KEEPCNT": 3}
-# How long the gateway's expiries serve for new writes, whose lifetime is shorter by as much.
-_EXPIRIES_SECONDS_MAX = 5
+# How long the gateway's expiry serves for new writes, whose lifetime is shorter by as much.
+_EXPIRY_SECONDS_MAX = 5
 # The gateway accepts no shorter token. Shorter parts of a path are a proxy's prefix.
 _TOKEN_SIZE_MIN = 16
 # Enough for the gateway's own texts.

@@ -11,12 +11,12 @@ Choice = Literal["accept", "reject"]
 
 @dataclass(frozen=True)
 class Expiries:
-    """A write that keeps its request ID and its expiry runs at most once, however late a copy arrives."""
+    """A write that keeps its request ID runs at most once, however late it is repeated."""
 
+    request_id: str
+    """A new ID. For further writes in the next seconds, replace its first 32 digits with other random ones."""
     new_request: str
-    """For a request ID that was never sent."""
-    possible_retry: str
-    """For a request ID that may have been sent in the last 30 s, with another expiry or with none."""
+    """The same expiry as a value of the header `synod-expiry`, for all attempts of a new ID that has only 32 digits."""
 
 
 @dataclass(frozen=True)
