@@ -47,6 +47,7 @@ mod ethereum;
 mod front;
 mod idle;
 mod listener;
+mod losses;
 mod probes;
 mod quota;
 mod relay;

@@ -16,11 +16,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use synod_client::{Client, ClientError, Expiry, Request, Response};
+use synod_types::TxId;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use crate::lock;
+use crate::losses::{LossWatch, Losses, Unconfirmed};
 
 /// The way of users' requests to the nodes. Shared by cloning.
 #[derive(Clone)]
@@ -29,6 +31,7 @@ pub(crate) struct Turns {
     /// By subject. A user without requests is forgotten.
     users: Arc<Mutex<HashMap<String, Weak<Share>>>>,
     lanes: Arc<Mutex<[Lane; LANES_MAX]>>,
+    losses: Losses,
 }
 
 /// The state of a user with requests.
@@ -63,7 +66,17 @@ struct Turn {
 impl Turns {
     pub(crate) fn new(client: Client) -> Self {
         let lanes = [Lane { in_flight: 0, moved_at: Instant::now() }; LANES_MAX];
-        Self { client, users: Arc::default(), lanes: Arc::new(Mutex::new(lanes)) }
+        Self { client, users: Arc::default(), lanes: Arc::new(Mutex::new(lanes)), losses: Losses::default() }
+    }
+
+    /// See [`Losses::observe`].
+    pub(crate) async fn observe(&self, txid: TxId) -> Result<(), Unconfirmed> {
+        self.losses.observe(&self.client, txid).boxed().await
+    }
+
+    /// See [`Losses::watch`].
+    pub(crate) fn watch_losses(&self) -> LossWatch {
+        self.losses.watch()
     }
 
     /// Sends `request` in a turn of the user with this subject. If the turn does not come, the response has status 429.

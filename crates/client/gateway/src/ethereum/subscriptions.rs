@@ -2,6 +2,7 @@
 //!
 //! One task for each instance polls the nodes for new headers, and all subscriptions share them. A subscription to logs, and
 //! one with a credential, then queries the nodes itself, so the rules for reading apply as for `eth_getLogs`.
+//! All subscriptions end when the network [loses transactions](crate::losses).
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -16,6 +17,7 @@ use crate::ethereum::filters::{
 };
 use crate::ethereum::forward::LIMIT_EXCEEDED;
 use crate::lock;
+use crate::losses::LossWatch;
 use crate::quota::{Permit, Quota};
 use crate::turns::Turns;
 
@@ -56,6 +58,7 @@ pub(crate) struct Subscription {
     /// The last block that was reported, and the last one in the feed.
     reported: u64,
     head: u64,
+    losses: LossWatch,
     _permit: Permit,
 }
 
@@ -80,6 +83,8 @@ pub(crate) enum Ended {
     Refused,
     #[error("the nodes do not return the next block, or its logs")]
     Missing,
+    #[error("the network has lost transactions; subscribe again, and compare your records with eth_getLogs")]
+    Lost,
 }
 
 impl Subscriptions {
@@ -111,14 +116,15 @@ impl Subscriptions {
         let permit = self.quota.take(upstream.user, 1 + params.len() / CRITERIA_BYTES);
         let _permit = permit.ok_or_else(|| RpcError::new(LIMIT_EXCEEDED, "too many subscriptions: end unused ones"))?;
         if matches!(kind, Kind::Pending) {
-            return Ok(Subscription { kind, feed: None, reported: 0, head: 0, _permit });
+            return Ok(Subscription { kind, feed: None, reported: 0, head: 0, losses: LossWatch::default(), _permit });
         }
         let instance = upstream.instance();
         // Joining first leaves no gap between the head and the feed. A new feed needs the head, though.
         let joined = lock(&self.feeds).get(instance).map(broadcast::Sender::subscribe);
         let head = upstream.head().await?;
+        let losses = upstream.turns.watch_losses();
         let feed = joined.unwrap_or_else(|| self.join(upstream.turns, instance, head));
-        Ok(Subscription { kind, feed: Some(feed), reported: head, head, _permit })
+        Ok(Subscription { kind, feed: Some(feed), reported: head, head, losses, _permit })
     }
 
     fn join(&self, turns: &Turns, instance: &str, head: u64) -> broadcast::Receiver<Arc<Blocks>> {
@@ -130,15 +136,16 @@ impl Subscriptions {
         lock(&self.feeds).entry(instance.to_owned()).or_insert_with(start).subscribe()
     }
 
-    /// Feeds the blocks after `last` until no subscription is left, or a block is missing.
+    /// Feeds the blocks after `last` until no subscription is left, a block is missing, or the network has lost transactions.
     async fn poll(self, turns: Turns, instance: String, mut last: u64, feed: broadcast::Sender<Arc<Blocks>>) {
         let upstream = Upstream { turns: &turns, user: None, endpoint: &instance };
+        let losses = turns.watch_losses();
         let mut failed = 0;
         loop {
             tokio::time::sleep(POLL_EVERY).await;
             {
                 let mut feeds = lock(&self.feeds);
-                if feed.receiver_count() == 0 || failed == FAILED_POLLS_MAX {
+                if feed.receiver_count() == 0 || failed == FAILED_POLLS_MAX || losses.has_seen_loss() {
                     feeds.remove(&instance);
                     return;
                 }
@@ -146,6 +153,7 @@ impl Subscriptions {
             // Subscriptions outlast any time in which no node responds.
             let Some(head) = upstream.head().await.ok().filter(|head| *head > last) else { continue };
             match upstream.headers(last + 1, head.min(last.saturating_add(BLOCKS_AT_ONCE))).await {
+                Ok(_) if losses.has_seen_loss() => {}
                 Ok(headers) => {
                     (last, failed) = (last + headers.len() as u64, 0);
                     let _ = feed.send(Arc::new(Blocks { last, headers }));
@@ -179,6 +187,21 @@ impl Subscription {
 
     /// Waits for new blocks.
     pub(crate) async fn wait(&mut self) -> Result<(), Ended> {
+        let waited = self.wait_for_feed().await;
+        self.unless_lost(waited)
+    }
+
+    /// The results of the notifications for these blocks.
+    pub(crate) async fn results(&mut self, upstream: Upstream<'_>) -> Result<Vec<Box<RawValue>>, Ended> {
+        let results = self.query(upstream).await;
+        self.unless_lost(results)
+    }
+
+    fn unless_lost<T>(&self, result: Result<T, Ended>) -> Result<T, Ended> {
+        if self.losses.has_seen_loss() { Err(Ended::Lost) } else { result }
+    }
+
+    async fn wait_for_feed(&mut self) -> Result<(), Ended> {
         match (&mut self.kind, &mut self.feed) {
             (Kind::Pending, _) | (_, None) => std::future::pending().await,
             (Kind::Heads(headers), Some(feed)) => {
@@ -203,8 +226,7 @@ impl Subscription {
         Ok(())
     }
 
-    /// The results of the notifications for these blocks.
-    pub(crate) async fn results(&mut self, upstream: Upstream<'_>) -> Result<Vec<Box<RawValue>>, Ended> {
+    async fn query(&mut self, upstream: Upstream<'_>) -> Result<Vec<Box<RawValue>>, Ended> {
         let queried = match &mut self.kind {
             Kind::Pending => return Ok(Vec::new()),
             Kind::Heads(headers) => return Ok(std::mem::take(headers)),

@@ -1,4 +1,6 @@
-//! Events for subscribers (Sawtooth 1.2, "Events and Transaction Receipts"). They are derived from committed blocks, which never fork.
+//! Events for subscribers (Sawtooth 1.2, "Events and Transaction Receipts"). They are derived from committed blocks.
+//!
+//! Only a loss of transactions forks the chain. The subscription then ends, and the subscriber resumes after its last known blocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +9,7 @@ use std::time::Duration;
 use prost::Message as _;
 use regex_lite::{Regex, RegexBuilder};
 use synod_sawtooth::query::{Blocks, FOUND_MAX};
-use synod_sawtooth::{Attribute, Block, Event, Id, Kind};
+use synod_sawtooth::{Attribute, Block, Event, Head, Id, Kind};
 use tokio::time::Instant;
 
 use super::ledger::{Ledger, LedgerError};
@@ -17,6 +19,9 @@ use super::messages::{
 
 /// The predecessor of block 0.
 pub(super) const NULL_BLOCK_ID: &str = "0000000000000000";
+
+/// Why a subscription ends after a loss of transactions.
+const BLOCK_LOST: &str = "the network has lost the last block that a subscriber has got; it must subscribe again";
 
 /// How often a subscriber that is up to date asks the nodes for new blocks.
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -33,8 +38,30 @@ const EVENTS_BYTES_MAX: usize = 32 << 20;
 /// What a subscriber wants, and where it is.
 pub(super) struct Subscription {
     selection: Arc<Selection>,
-    next_block: u64,
+    /// The last block that the subscriber has; `None` if it begins with block 0.
+    last_block: Option<Reported>,
     poll_at: Instant,
+}
+
+/// A block that a subscriber has.
+#[derive(Clone, Copy)]
+struct Reported {
+    number: u64,
+    id: Id,
+}
+
+impl Reported {
+    const fn of(head: &Head) -> Self {
+        Self { number: head.number, id: head.id }
+    }
+
+    /// Whether the chain that ends with `last` has this block. `parent_of_next` is the ID that its next block names, if there is one.
+    fn is_in_chain(self, last: Self, parent_of_next: Option<Id>) -> bool {
+        match parent_of_next {
+            Some(parent) => parent == self.id,
+            None => last.id == self.id,
+        }
+    }
 }
 
 /// An event is selected if it has one of the types, and passes all filters of that entry.
@@ -62,10 +89,11 @@ impl Subscription {
             Ok(selection) => Arc::new(selection),
             Err(reason) => return Ok((status(INVALID_FILTER, reason), None)),
         };
-        let Some(next_block) = block_after(ledger, &request.block_ids).await? else {
+        let last_block = last_known(ledger, &request.block_ids).await?;
+        if last_block.is_none() && !request.block_ids.iter().any(|id| id == NULL_BLOCK_ID) {
             return Ok((status(UNKNOWN_BLOCK, "none of the last known blocks is in the ledger".into()), None));
-        };
-        Ok((status(OK, String::new()), Some(Self { selection, next_block, poll_at: Instant::now() })))
+        }
+        Ok((status(OK, String::new()), Some(Self { selection, last_block, poll_at: Instant::now() })))
     }
 
     pub const fn poll_at(&self) -> Instant {
@@ -74,26 +102,34 @@ impl Subscription {
 
     /// The selected events of the next blocks, by the number of the block.
     pub async fn poll(&mut self, ledger: &Ledger) -> Result<Vec<(u64, EventList)>, LedgerError> {
-        let answer = ledger.ask(&Blocks { first: self.next_block, last: u64::MAX, limit: FOUND_MAX as u64 }).await;
+        let first = self.last_block.map_or(0, |block| block.number + 1);
+        let answer = ledger.ask(&Blocks { first, last: u64::MAX, limit: FOUND_MAX as u64 }).await;
         let (blocks, is_last) = match answer {
-            Ok((_, page)) => (page.items, page.is_last),
+            Ok((head, page)) => {
+                let parent_of_next = page.items.first().and_then(|block| block.previous);
+                if self.last_block.is_some_and(|block| !block.is_in_chain(Reported::of(&head), parent_of_next)) {
+                    return Err(LedgerError::Refused(409, BLOCK_LOST.into()));
+                }
+                (page.items, page.is_last)
+            }
             Err(LedgerError::Unavailable(_)) => (Vec::new(), true),
             Err(refused) => return Err(refused),
         };
         self.poll_at = Instant::now() + if is_last { POLL_EVERY } else { Duration::ZERO };
-        self.next_block += blocks.len() as u64;
+        self.last_block = blocks.last().map(|block| Reported::of(&block.head)).or(self.last_block);
         Ok(self.selection.lists(blocks).await)
     }
 }
 
-/// The number of the first block that a subscriber lacks; `None` if it knows only other blocks.
-async fn block_after(ledger: &Ledger, known: &[String]) -> Result<Option<u64>, LedgerError> {
+/// The latest of the `known` blocks that is in the ledger. A subscriber that names none begins after the head.
+async fn last_known(ledger: &Ledger, known: &[String]) -> Result<Option<Reported>, LedgerError> {
     if known.is_empty() {
-        return Ok(Some(ledger.head().await?.number + 1));
+        return Ok(Some(Reported::of(&ledger.head().await?)));
     }
     let ids: Vec<_> = known.iter().filter_map(|id| Id::parse(id)).take(FOUND_MAX).collect();
-    let latest = ledger.find(Kind::Block, &ids).await?.into_iter().flatten().max();
-    Ok(latest.map(|number| number + 1).or(known.iter().any(|id| id == NULL_BLOCK_ID).then_some(0)))
+    let numbers = ledger.find(Kind::Block, &ids).await?;
+    let found = ids.into_iter().zip(numbers).filter_map(|(id, number)| Some(Reported { number: number?, id }));
+    Ok(found.max_by_key(|block| block.number))
 }
 
 /// The events of the listed blocks.
@@ -208,6 +244,17 @@ fn state_delta(block: &Block) -> Event {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_chain_without_the_last_block_is_noticed() {
+        let block = |number, byte: &str| Reported { number, id: Id::parse(&byte.repeat(64)).unwrap() };
+        let reported = block(5, "aa");
+        assert!(reported.is_in_chain(reported, None));
+        assert!(reported.is_in_chain(block(9, "cc"), Some(reported.id)));
+        assert!(!reported.is_in_chain(block(3, "bb"), None), "the chain is shorter");
+        assert!(!reported.is_in_chain(block(5, "bb"), None), "another block has the number");
+        assert!(!reported.is_in_chain(block(9, "cc"), Some(block(5, "bb").id)), "the chain has grown since");
+    }
 
     #[test]
     fn filters_need_one_or_all_attributes_with_their_key() {

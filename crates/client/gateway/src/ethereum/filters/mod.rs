@@ -8,7 +8,7 @@
 //! installation, regardless of `fromBlock`; `eth_getFilterLogs` returns older logs.
 //!
 //! Each change is reported exactly once: if a response would be too large, the next one continues, and a failed request
-//! changes nothing.
+//! changes nothing. A filter ends when the network [loses transactions](crate::losses).
 
 mod table;
 mod upstream;
@@ -74,13 +74,23 @@ pub(crate) async fn answer(
         },
         _ => {
             let filter = find()?.1.ok_or_else(not_found)?;
-            let mut told = filter.told.lock().await;
-            match &filter.kind {
-                Kind::Logs(criteria) => new_logs(upstream, criteria, &mut told, upstream.head().await?).await,
-                Kind::Blocks => new_blocks(upstream, &mut told).await,
-                Kind::Pending => Ok("[]".into()),
+            let changes = changes(upstream, &filter).await;
+            // Only now, because these queries may be the first that show the loss.
+            if filter.losses.has_seen_loss() {
+                return Err(RpcError::new(SERVER_ERROR, FILTER_LOST));
             }
+            changes
         }
+    }
+}
+
+/// What has happened since the last poll of `filter`.
+async fn changes(upstream: Upstream<'_>, filter: &Filter) -> Result<String, RpcError> {
+    let mut told = filter.told.lock().await;
+    match &filter.kind {
+        Kind::Logs(criteria) => new_logs(upstream, criteria, &mut told, upstream.head().await?).await,
+        Kind::Blocks => new_blocks(upstream, &mut told).await,
+        Kind::Pending => Ok("[]".into()),
     }
 }
 
@@ -91,7 +101,7 @@ pub(crate) fn group(method: &str, params: &str) -> Result<(Option<String>, usize
 
 async fn install(filters: &Filters, upstream: Upstream<'_>, kind: Kind, size: usize) -> Result<String, RpcError> {
     let told = AsyncMutex::new(upstream.head().await?);
-    let filter = Filter { endpoint: upstream.endpoint.to_owned(), kind, told };
+    let filter = Filter { endpoint: upstream.endpoint.to_owned(), kind, told, losses: upstream.turns.watch_losses() };
     match filters.install(Instant::now(), upstream.user, filter, size) {
         Ok(name) => Ok(format!("\"{name}\"")),
         Err(table::TableFull) => Err(RpcError::new(LIMIT_EXCEEDED, "too many filters: uninstall unused ones")),
@@ -229,6 +239,10 @@ fn block(name: Option<&RawValue>) -> Result<Option<u64>, RpcError> {
 fn not_found() -> RpcError {
     RpcError::new(SERVER_ERROR, "filter not found")
 }
+
+/// It begins like [`not_found`], for the same tools.
+const FILTER_LOST: &str = "filter not found: the network has lost transactions, and uses their block numbers again; \
+                           install a new filter, and compare your records with eth_getLogs";
 
 /// The maximum number of blocks in one response: minutes of a busy network. The next response continues there.
 const BLOCKS_MAX: u64 = 10_000;

@@ -9,6 +9,7 @@ use synod_crypto::random_bytes;
 use tokio::sync::Mutex as AsyncMutex;
 
 use crate::lock;
+use crate::losses::LossWatch;
 use crate::quota::{Permit, Quota};
 
 /// All filters of a gateway. Their IDs are random, so that users cannot poll or remove the filters of others.
@@ -29,6 +30,8 @@ pub(crate) struct Filter {
     /// The last reported block. Locked during a query, so that concurrent clients receive each change only once between
     /// them.
     pub told: AsyncMutex<u64>,
+    /// After a loss, that number may belong to another block.
+    pub losses: LossWatch,
 }
 
 /// The kind of filter.
@@ -139,7 +142,7 @@ mod tests {
     use super::*;
 
     fn blocks(endpoint: &str) -> Filter {
-        Filter { endpoint: endpoint.into(), kind: Kind::Blocks, told: AsyncMutex::new(0) }
+        Filter { endpoint: endpoint.into(), kind: Kind::Blocks, told: AsyncMutex::new(0), losses: LossWatch::default() }
     }
 
     #[test]

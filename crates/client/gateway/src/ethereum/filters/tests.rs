@@ -279,6 +279,45 @@ async fn refusing_nodes_cause_errors_but_no_loss() {
     assert_eq!(scene.result("eth_getFilterChanges", json!([blocks])).await, json!([block_hash(2)]));
 }
 
+#[tokio::test]
+async fn filters_end_only_if_a_transaction_is_lost() {
+    const HEADERS: [&str; 3] = ["synod-txid: 2.9\r\n", "synod-txid: 3.10\r\n", "synod-txid: 1500.8\r\n"];
+    let world = World::new();
+    let head = Arc::new(AtomicU64::new(7));
+    let stage = Arc::new(AtomicU64::new(0));
+    let chain = Arc::clone(&head);
+    let current_stage = Arc::clone(&stage);
+    let node = Server::start(&world, move |seen| {
+        if seen.head.starts_with("GET /node/tx/") {
+            let status = if seen.head.starts_with("GET /node/tx/2.9 ") { "Committed" } else { "Invalid" };
+            return Reaction::Answer(200, "", json!({"status": status}).to_string().into_bytes());
+        }
+        let Reaction::Answer(status, _, body) = answer(seen, chain.load(Ordering::Relaxed), 100) else {
+            unreachable!()
+        };
+        Reaction::Answer(status, HEADERS[current_stage.load(Ordering::Relaxed) as usize], body)
+    })
+    .await;
+    let stream = TcpStream::connect(start(world.network(&[&node])).await).await.unwrap();
+    let mut scene = Scene { node, head, stream };
+    let logs = scene.result("eth_newFilter", json!([{}])).await;
+    let blocks = scene.result("eth_newBlockFilter", json!([])).await;
+
+    stage.store(1, Ordering::Relaxed);
+    scene.grow(1);
+    assert_eq!(scene.changes(&logs).await, [8], "a new leader loses nothing");
+
+    // The new chain is already longer than the lost one.
+    stage.store(2, Ordering::Relaxed);
+    scene.grow(5);
+    for filter in [&logs, &blocks, &logs] {
+        assert_eq!(scene.error("eth_getFilterChanges", json!([filter])).await, (-32_000, super::FILTER_LOST.into()));
+    }
+    let again = scene.result("eth_newFilter", json!([{}])).await;
+    scene.grow(1);
+    assert_eq!(scene.changes(&again).await, [14]);
+}
+
 /// The fake node's raw header is the block's number.
 fn block_hash(number: u64) -> Value {
     json!(alloy_primitives::keccak256(number.to_be_bytes()))

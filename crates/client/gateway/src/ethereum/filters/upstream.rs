@@ -123,8 +123,12 @@ impl<'a> Upstream<'a> {
     }
 
     async fn post(self, body: String) -> Result<String, RpcError> {
-        let answer = self.forward(body.into()).await.body;
-        String::from_utf8(answer.into()).map_err(|_| not_understood())
+        let answer = self.forward(body.into()).await;
+        if let Some(txid) = answer.txid {
+            let observed = self.turns.observe(txid).await;
+            observed.map_err(|unconfirmed| RpcError::new(SERVER_ERROR, &unconfirmed.to_string()))?;
+        }
+        String::from_utf8(answer.body.into()).map_err(|_| not_understood())
     }
 }
 
