@@ -14,6 +14,7 @@ use synod_kv::{Map, Tx, Value};
 use synod_types::{ActorId, Digest};
 use synod_worker::{ContentType, Reply};
 
+use crate::former_readers::{ListKey, list_key};
 use crate::{MESSAGES, Refusal, private, settings};
 
 /// The keys at which a message without readers was deleted. The values are empty.
@@ -21,7 +22,7 @@ pub static TOMBSTONES: Map<u64, Value> = Map::from_static("log.tombstones");
 
 /// The readers of deleted private messages, by author, key and the digest of these readers. So a later deletion at the same key
 /// replaces a tombstone only if it reaches the same readers.
-pub static PRIVATE_TOMBSTONES: Map<(ActorId, u64, Digest), Value> = Map::from_static("log.private_tombstones");
+pub static PRIVATE_TOMBSTONES: Map<ListKey, Value> = Map::from_static("log.private_tombstones");
 
 /// The digest in the receipt of a deletion: SHA-256(`synod log deletion v1` || key, 8 B, big-endian).
 pub fn deletion_claims(key: u64) -> Digest {
@@ -52,7 +53,7 @@ pub fn delete_private(tx: &mut Tx<'_>, author: ActorId, key: u64) -> Reply {
         return not_allowed();
     }
     let Some(readers) = private::remove(tx, author, key) else { return Refusal::KeyNotFound.reply() };
-    PRIVATE_TOMBSTONES.put(tx, &(author, key, sha256(&[readers.as_slice()])), &readers);
+    PRIVATE_TOMBSTONES.put(tx, &list_key(author, key, readers.as_slice()), &readers);
     deleted(private_deletion_claims(author, key)).private()
 }
 

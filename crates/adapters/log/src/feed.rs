@@ -7,6 +7,7 @@ use synod_types::ActorId;
 use synod_worker::feed::Page;
 
 use crate::deletion::{PRIVATE_TOMBSTONES, TOMBSTONES};
+use crate::former_readers::{REPLACED_LISTS, could_read};
 use crate::{MESSAGES, NAME, private};
 
 /// Adds the messages that `reader` may read, each at its latest write, and the deletions of such messages.
@@ -27,6 +28,7 @@ pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
     }
     let written = private::MESSAGES.writes_in(state, page.range());
     let deleted = PRIVATE_TOMBSTONES.writes_in(state, page.range());
+    let replaced = REPLACED_LISTS.writes_in(state, page.range());
     let add_private = || {
         for (seqno, (author, key)) in written {
             if !page.covers(seqno) {
@@ -41,7 +43,18 @@ pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
                 break;
             }
             if let Ok(Some(readers)) = PRIVATE_TOMBSTONES.get(state, &tombstone)
-                && private::is_reader(state, reader, author, &readers)
+                && could_read(state, reader, &tombstone, &readers)
+            {
+                page.add(seqno, NAME, &deletion(Some(author), key));
+            }
+        }
+        for (seqno, list @ (author, key, _)) in replaced {
+            if !page.covers(seqno) {
+                break;
+            }
+            if let Ok(Some(readers)) = REPLACED_LISTS.get(state, &list)
+                && could_read(state, reader, &list, &readers)
+                && private::get(state, reader, author, key).is_none()
             {
                 page.add(seqno, NAME, &deletion(Some(author), key));
             }

@@ -14,7 +14,7 @@
 //! A key is a decimal number of 64 bits. Refusals are JSON: see [`Refusal`].
 //!
 //! Deletions need the settings `{"deletions": true}`, and these need protocol 7. A deletion removes a message from the state. The
-//! blocks that wrote the message still contain it.
+//! blocks that wrote the message still contain it. With `"revision": 2`, which needs protocol 8, the change feed also tells former readers.
 //!
 //! Each write has a digest in its receipt, see [`claims`]. With the receipt and the message, anyone can prove that the
 //! message was written at that key. The holder of a receipt can also test guesses of the message.
@@ -25,6 +25,7 @@
 mod call;
 mod deletion;
 mod feed;
+mod former_readers;
 mod frontend;
 mod private;
 mod refusal;
@@ -111,12 +112,25 @@ impl Adapter for Log {
             }
             Some(LogCall::Delete { key }) => deletion::delete(tx, key),
             Some(LogCall::DeletePrivate { key }) => deletion::delete_private(tx, actor, key),
+            call @ Some(LogCall::PutPrivate { key, readers, .. }) if settings::tells_former_readers(tx) => {
+                former_readers::before_put(tx, actor, key, readers);
+                write(tx, actor, call)
+            }
+            call @ Some(LogCall::SetGroup { name, actors }) if settings::tells_former_readers(tx) => {
+                former_readers::before_set_group(tx, actor, name, actors);
+                write(tx, actor, call)
+            }
             call => write(tx, actor, call),
         }
     }
 
-    fn complete(&mut self, _: &mut Tx<'_>, _: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
-        (reply.gas == 0 && LogCall::decode(input)?.allows_speculation()).then_some(reply)
+    fn complete(&mut self, tx: &mut Tx<'_>, _: &CallContext<'_>, input: &[u8], reply: Reply) -> Option<Reply> {
+        let call = LogCall::decode(input)?;
+        // A speculation notes no former readers.
+        if !matches!(call, LogCall::Put { .. }) && settings::tells_former_readers(tx) {
+            return None;
+        }
+        (reply.gas == 0 && call.allows_speculation()).then_some(reply)
     }
 }
 

@@ -6,7 +6,7 @@
 use std::convert::Infallible;
 
 use bytes::Bytes;
-use synod_kv::{Map, MapName, State, Tx, Value};
+use synod_kv::{Lookup, Map, MapName, State, Tx, Value};
 use synod_types::ActorId;
 use synod_worker::{Group, Readers, may_read};
 
@@ -30,7 +30,7 @@ pub fn put(tx: &mut Tx<'_>, author: ActorId, key: u64, readers: &str, message: &
 
 /// The message of `author` at `key`, if there is one that `reader` may read.
 pub fn get(state: &State, reader: ActorId, author: ActorId, key: u64) -> Option<Bytes> {
-    let readers = READERS.get(state, &(author, key)).ok()??;
+    let readers = readers(state, author, key)?;
     if !is_reader(state, reader, author, &readers) {
         return None;
     }
@@ -44,9 +44,20 @@ pub fn is_reader(state: &State, reader: ActorId, author: ActorId, readers: &Valu
     matches!(may_read(state, reader, reader_set, Err), Ok(true))
 }
 
+/// The stored list of a message's readers. `None` if there is no message.
+pub fn readers(view: &impl Lookup, author: ActorId, key: u64) -> Option<Value> {
+    READERS.get(view, &(author, key)).ok()?
+}
+
+/// The actors of a group of `owner`, which [`Group`] stores one after the other.
+pub fn group_actors(view: &impl Lookup, owner: ActorId, name: &str) -> Vec<ActorId> {
+    let Some(actors) = view.get(&GROUPS, &[&owner.0, name.as_bytes()].concat()) else { return Vec::new() };
+    actors.as_slice().as_chunks().0.iter().copied().map(ActorId).collect()
+}
+
 /// Removes a message, and returns its list of readers. `None` if there is no message.
 pub fn remove(tx: &mut Tx<'_>, author: ActorId, key: u64) -> Option<Value> {
-    let readers = READERS.get(tx, &(author, key)).ok()??;
+    let readers = readers(tx, author, key)?;
     READERS.remove(tx, &(author, key));
     MESSAGES.remove(tx, &(author, key));
     Some(readers)

@@ -1,11 +1,18 @@
-//! The settings of the adapter: empty, or `{"deletions": true}` from protocol 7 on.
+//! The settings of the adapter: empty, `{"deletions": true}` from protocol 7 on, and with `"revision": 2` from protocol 8 on.
 
-use serde::Deserialize;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::protocol::{FIRST, Feature};
 
 /// Present while actors may delete messages. So empty settings write nothing, as in the first release.
 static DELETIONS: Map<(), bool> = Map::from_static("log.deletions");
+
+/// Present once members have decided [`REVISION`]. No later settings take that back.
+static FORMER_READERS: Map<(), bool> = Map::from_static("log.tells_former_readers");
+
+/// The revision that tells [former readers](crate::former_readers). Settings without the key have the first one.
+const REVISION: u32 = 2;
 
 /// The settings.
 #[derive(Deserialize)]
@@ -13,13 +20,15 @@ static DELETIONS: Map<(), bool> = Map::from_static("log.deletions");
 pub struct Settings {
     /// Whether actors may delete messages.
     deletions: bool,
+    #[serde(default, deserialize_with = "known_revision")]
+    revision: Option<u32>,
 }
 
 impl Settings {
     /// Reads settings. `None` if they are invalid.
     pub fn parse(text: &[u8]) -> Option<Self> {
         if text.is_empty() {
-            return Some(Self { deletions: false });
+            return Some(Self { deletions: false, revision: None });
         }
         serde_json::from_slice(text).ok()
     }
@@ -31,7 +40,23 @@ impl Settings {
         } else if allows_deletions(tx) {
             DELETIONS.remove(tx, &());
         }
+        if self.revision.is_some() {
+            FORMER_READERS.put(tx, &(), &true);
+        }
     }
+}
+
+/// Refuses `null` too, as earlier releases do.
+fn known_revision<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u32>, D::Error> {
+    match u32::deserialize(input)? {
+        REVISION => Ok(Some(REVISION)),
+        _ => Err(D::Error::custom("the revision is unknown")),
+    }
+}
+
+/// Whether writes note the readers that they remove.
+pub fn tells_former_readers(view: &impl Lookup) -> bool {
+    FORMER_READERS.has(view, &())
 }
 
 /// Whether the settings in force let actors delete messages.
@@ -41,14 +66,20 @@ pub fn allows_deletions(view: &impl Lookup) -> bool {
 
 /// The lowest protocol whose nodes all know these settings.
 pub fn protocol_needed(text: &[u8]) -> u32 {
-    if text.is_empty() || Settings::parse(text).is_none() {
-        return FIRST;
+    match Settings::parse(text) {
+        Some(Settings { revision: Some(_), .. }) => Feature::FormerReaders.protocol(),
+        Some(_) if !text.is_empty() => Feature::Deletions.protocol(),
+        Some(_) | None => FIRST,
     }
-    Feature::Deletions.protocol()
 }
 
 /// New settings with the defaults of a network with this protocol number. `None` if they lack none, or are invalid.
 pub fn with_defaults(text: &[u8], protocol: u32) -> Option<String> {
+    let settings = Settings::parse(text)?;
+    if settings.revision.is_none() && Feature::FormerReaders.is_in(protocol) {
+        let deletions = settings.deletions || text.is_empty();
+        return Some(format!(r#"{{"deletions": {deletions}, "revision": {REVISION}}}"#));
+    }
     if text.is_empty() && Feature::Deletions.is_in(protocol) {
         return Some(r#"{"deletions": true}"#.to_owned());
     }

@@ -9,6 +9,8 @@ use synod_worker::{ActorFacts, ActorKind, BlockEnv, CallContext, Method, Plan, R
 
 const ON: &[u8] = br#"{"deletions": true}"#;
 
+const LATEST: &[u8] = br#"{"deletions": true, "revision": 2}"#;
+
 /// The adapter on a state of its own.
 #[derive(Default)]
 struct World {
@@ -284,4 +286,55 @@ fn the_claims_of_deletions_are_stable() {
         private_deletion_claims(actor(1).id, 7).to_hex(),
         "86df98f83a4af3ce04b1f98f98ab9b39755c7f4fe856e534e023518aeaa888bf"
     );
+}
+
+#[test]
+fn a_removed_reader_learns_of_that_as_of_a_deletion() {
+    for (settings, expected) in [(ON, vec![]), (LATEST, vec![deleted(Some(1), "7")])] {
+        let mut world = World::new(settings);
+        world.put(1, &format!("private/7?readers={},{}", id(2), id(3)), "first");
+        let after = world.seqno;
+        world.put(1, &format!("private/7?readers={}", id(3)), "second");
+        assert_eq!(world.feed(2, after), expected);
+        for reader in [1, 3] {
+            assert_eq!(world.feed(reader, after), [written(Some(1), "7", "second")]);
+        }
+        world.delete(1, "private/7");
+        assert_eq!(world.feed(2, after), expected, "however late it reads");
+        assert!(world.feed(4, 0).is_empty());
+    }
+}
+
+#[test]
+fn a_former_member_learns_only_of_messages_from_its_time() {
+    let mut world = World::new(ON);
+    world.put(1, "groups/desk", &format!("{},{}", id(2), id(3)));
+    world.put(1, "private/6?readers=group:desk", "before the revision");
+    world.configure(LATEST);
+    world.put(1, "private/7?readers=group:desk", "shared");
+    world.put(1, "private/8?readers=group:desk", "shared");
+    let after = world.seqno;
+    world.put(1, "groups/desk", &id(3));
+    world.put(1, "private/7?readers=group:desk", "overwritten");
+    world.put(1, "private/8?readers=", "withdrawn");
+    world.put(1, "private/9?readers=group:desk", "later");
+    for key in [6, 7, 9] {
+        world.delete(1, &format!("private/{key}"));
+    }
+    assert_eq!(world.feed(2, after), ["8", "6", "7"].map(|key| deleted(Some(1), key)));
+    assert!(world.feed(4, 0).is_empty());
+}
+
+#[test]
+fn the_revision_needs_protocol_8() {
+    let mut adapter = (synod_log::kit().adapter)();
+    assert_eq!(adapter.protocol_needed(LATEST), 8);
+    for settings in [&b""[..], ON] {
+        assert_eq!(with_defaults(settings, 8).as_ref().map(String::as_bytes), Some(LATEST));
+    }
+    assert_eq!(with_defaults(LATEST, 8), None);
+    for revision in ["1", "3", "null"] {
+        let settings = format!(r#"{{"deletions": true, "revision": {revision}}}"#);
+        assert!(adapter.configure(&mut Tx::new(&State::default()), b"", settings.as_bytes()).is_err(), "{settings}");
+    }
 }
