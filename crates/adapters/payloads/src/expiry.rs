@@ -1,33 +1,24 @@
 //! Payloads that are deleted at a time that their author has chosen.
 //!
-//! The leader finds them with [`due`], and orders an [`ExpiryCall::Expire`] for each. Any node can invent that call, at any time and
+//! The leader finds them with [`due`], and orders an [`Call::Expire`] for each. Any node can invent that call, at any time and
 //! for any actor. So the call ignores its actor, and has an effect only in a block whose time has reached the expiry. A lying leader
 //! can therefore hasten an expiry only as far as other nodes let it advance the time of a block: see [`synod_types::tolerances`].
 //!
 //! An expiry is a point in time, not a duration. Otherwise a leader could also shorten it by dating the record's block back.
 
 use serde_json::json;
+use synod_companion::payloads::Call;
 use synod_kv::{Lookup, Map, State, Tx};
-use synod_types::{Encode, Time, encode_variants};
+use synod_types::{Encode, Time};
 use synod_worker::{CallContext, ContentType, Due, Reply};
 
-use crate::{Content, Refusal, settings, stored_record};
+use crate::{Refusal, settings, stored_record};
 
 /// The expiry of each payload that has one. Like the record, it stays after the deletion.
 static EXPIRIES: Map<u64, Time> = Map::from_static("payloads.expiries");
 
 /// The expiries and IDs of the payloads that are not deleted yet, earliest first.
 static PENDING: Map<(u64, u64), bool> = Map::from_static("payloads.pending_expiries");
-
-/// The calls from protocol 7 on. Their tags continue those of [`Call`](synod_companion::payloads::Call).
-pub enum ExpiryCall {
-    /// Creates the record of a payload that expires at this time.
-    Create(Content, Time),
-    /// Deletes the payload with this expiry and this ID.
-    Expire(Time, u64),
-}
-
-encode_variants! { ExpiryCall as "call" { 2 => Create(content, expires_at), 3 => Expire(expires_at, id) } }
 
 /// Why a new payload cannot have its expiry.
 #[derive(Clone, Copy)]
@@ -93,7 +84,7 @@ pub fn due(state: &State, now: Time) -> Vec<Due> {
     for ((expires_at, id), _) in PENDING.range(state, ..=(now.0, u64::MAX)).take(EXPIRIES_PER_ROUND_MAX).flatten() {
         // The leader replaces an unknown actor with its own owner.
         let actor = stored_record(state, id).map(|record| record.author).unwrap_or_default();
-        calls.push(Due { actor, call: ExpiryCall::Expire(Time(expires_at), id).to_bytes().into() });
+        calls.push(Due { actor, call: Call::Expire(Time(expires_at), id).to_bytes().into() });
     }
     calls
 }

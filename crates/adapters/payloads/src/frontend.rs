@@ -11,9 +11,8 @@ use synod_types::{ActorId, Decode, Decoder, Digest, Encode, Time};
 use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{ActorFacts, Due, Frontend, Method, Plan, Reply, Request, Then};
 
-use crate::expiry::{self, ExpiryCall};
 use crate::{
-    Content, HOLDERS_MAX, NAME, PAYLOAD_BYTES_MAX, READERS, RECORDS, Refusal, record, record_for, record_json,
+    Content, HOLDERS_MAX, NAME, PAYLOAD_BYTES_MAX, READERS, RECORDS, Refusal, expiry, record_for, record_json,
     record_reply,
 };
 
@@ -36,7 +35,7 @@ impl Frontend for PayloadFrontend {
                     READERS.range(state, (Bound::Excluded((actor.id, after)), Bound::Included((actor.id, u64::MAX))));
                 let page = own
                     .flatten()
-                    .filter_map(|((_, id), _)| Some(record_json(state, id, &record(state, id)?)))
+                    .filter_map(|((_, id), _)| Some(record_json(state, id, &record_for(state, actor.id, id).ok()?)))
                     .take(LISTED_MAX);
                 Reply::json(200, json!({"payloads": page.collect::<Vec<_>>()}).to_string())
             }
@@ -66,7 +65,7 @@ impl Frontend for PayloadFrontend {
     }
 
     fn may_be_due(&self, input: &[u8]) -> bool {
-        matches!(ExpiryCall::from_bytes(input), Ok(ExpiryCall::Expire(..)))
+        matches!(Call::from_bytes(input), Ok(Call::Expire(..)))
     }
 
     fn takes_long(&self, query: &[u8]) -> bool {
@@ -113,7 +112,7 @@ fn creation(body: &[u8]) -> Result<Vec<u8>, Refusal> {
             .ok_or(Refusal::HoldersNotValid)?,
     };
     Ok(match expires_at {
-        Some(expires_at) => ExpiryCall::Create(content, Time(expires_at)).to_bytes(),
+        Some(expires_at) => Call::CreateExpiring(content, Time(expires_at)).to_bytes(),
         None => Call::Create(content).to_bytes(),
     })
 }

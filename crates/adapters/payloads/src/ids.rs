@@ -4,6 +4,8 @@
 //! transactions again. So with the setting `unique_ids`, a payload in a view that may follow a recovery gets the ledger's time in
 //! microseconds instead. That is above every seqno, above the time of every lost block, and exact as a number of JavaScript.
 //!
+//! A stop of all nodes counts as a recovery from protocol 8 on, because the disks may be old copies.
+//!
 //! A network whose leaders take turns reaches such views within days, without a recovery. Its IDs still ascend and stay unique.
 
 use synod_companion::payloads::RECOVERED_VIEW_MIN;

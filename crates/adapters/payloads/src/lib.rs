@@ -6,16 +6,17 @@
 //! | `POST /app/payloads`, `{"digest", "size", "holders"}`, optionally with `"expires_at"` | 200, the record with its `id` |
 //! | `GET /app/payloads/<id>` | 200, the record; 404 if there is none that the actor may read |
 //! | `GET /app/payloads?after=<id>` | 200, `{"payloads": [record]}`: the next ones that the actor may read |
-//! | `DELETE /app/payloads/<id>` | 200, the record. The holders remove the content, and the digest stays |
+//! | `DELETE /app/payloads/<id>` | 200, the record. The author deletes all copies, and another holder its own. The digest stays |
 //!
-//! The author and the holders may read and delete a payload. Every lookup begins at an entry under the actor's own ID, so others
+//! The author and the holders may read a payload. Every lookup begins at an entry under the actor's own ID, so others
 //! never load a hidden record.
 //!
-//! Settings: `{"quota_mib": 1024, "unique_ids": true, "expiry": true}`. The quota is the content that each author may have at a time. The second key
+//! Settings: `{"quota_mib": 1024, "unique_ids": true, "expiry": true, "revision": 2}`. The quota is the content that each author may have at a time. The second key
 //! needs protocol 6, and keeps the IDs of payloads that a recovery has lost from being used again. The third needs protocol 7,
-//! and lets an author choose a time at which its payload is deleted.
+//! and lets an author choose a time at which its payload is deleted. The revision needs protocol 8. Without it, any holder deletes all copies.
 
 mod companions;
+mod copies;
 mod expiry;
 mod frontend;
 mod ids;
@@ -32,7 +33,6 @@ use synod_types::{ActorId, Decode, Digest, Time};
 use synod_worker::{Adapter, AdapterKit, CallContext, Reply, SetupError};
 
 pub use crate::companions::COMPANIONS;
-use crate::expiry::ExpiryCall;
 use crate::frontend::PayloadFrontend;
 use crate::settings::Settings;
 pub use crate::settings::with_defaults;
@@ -64,7 +64,7 @@ fn stored_record(view: &impl Lookup, id: u64) -> Option<Record> {
     RECORDS.get(view, &id).ok().flatten()
 }
 
-/// The record with this ID, if `actor` may read it.
+/// The record with this ID [as `actor` sees it](copies::seen_by), if it may read it.
 ///
 /// # Errors
 /// If it is absent or hidden.
@@ -72,7 +72,8 @@ fn record_for(view: &impl Lookup, actor: ActorId, id: u64) -> Result<Record, Ref
     if !READERS.has(view, &(actor, id)) {
         return Err(Refusal::PayloadNotFound);
     }
-    record(view, id).ok_or(Refusal::PayloadNotFound)
+    let record = record(view, id).ok_or(Refusal::PayloadNotFound)?;
+    Ok(copies::seen_by(view, actor, id, record))
 }
 
 /// A record as clients see it. Only a payload with an expiry has the field `expires_at`.
@@ -119,15 +120,17 @@ struct Payloads;
 
 impl Adapter for Payloads {
     fn genesis(&mut self, tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), SetupError> {
-        let Settings { quota_mib, unique_ids, expiry } = Settings::parse(settings).map_err(|error| SetupError {
-            adapter: NAME,
-            reason: format!("{error}; the settings have the form {{\"quota_mib\": 1024}}"),
+        let Settings { quota_mib, unique_ids, expiry, has_revision } = Settings::parse(settings).map_err(|error| {
+            SetupError { adapter: NAME, reason: format!("{error}; the settings have the form {{\"quota_mib\": 1024}}") }
         })?;
         QUOTA.put(tx, &(), &(u64::from(quota_mib) << 20));
         if let Some(unique_ids) = unique_ids {
             ids::UNIQUE_IDS.put(tx, &(), &unique_ids);
         }
         settings::set_expiry(tx, expiry == Some(true));
+        if has_revision {
+            copies::OWN_COPIES.put(tx, &(), &true);
+        }
         Ok(())
     }
 
@@ -147,11 +150,9 @@ impl Adapter for Payloads {
         let reply = match Call::from_bytes(input) {
             Ok(Call::Create(content)) => create(tx, context, content, None),
             Ok(Call::Delete(id)) => delete(tx, context.actor.id, id),
-            Err(_) => match ExpiryCall::from_bytes(input) {
-                Ok(ExpiryCall::Create(content, expires_at)) => create(tx, context, content, Some(expires_at)),
-                Ok(ExpiryCall::Expire(expires_at, id)) => expiry::expire(tx, context, expires_at, id),
-                Err(_) => Err(Refusal::RequestNotValid),
-            },
+            Ok(Call::CreateExpiring(content, expires_at)) => create(tx, context, content, Some(expires_at)),
+            Ok(Call::Expire(expires_at, id)) => expiry::expire(tx, context, expires_at, id),
+            Err(_) => Err(Refusal::RequestNotValid),
         };
         reply.unwrap_or_else(Refusal::reply)
     }
@@ -197,7 +198,14 @@ fn delete(tx: &mut Tx<'_>, actor: ActorId, id: u64) -> Result<Reply, Refusal> {
     if record.deleted_by().is_some() {
         return Ok(record_reply(tx, id, &record));
     }
-    let record = mark_deleted(tx, id, record, actor);
+    if copies::OWN_COPIES.has(tx, &()) && copies::has_removed(tx, actor, id, &record) {
+        return Ok(record_reply(tx, id, &copies::seen_by(tx, actor, id, record)));
+    }
+    let record = if copies::deletes_all(tx, actor, id, &record) {
+        mark_deleted(tx, id, record, actor)
+    } else {
+        copies::remove(tx, actor, id, record)
+    };
     Ok(record_reply(tx, id, &record).with_writes().private())
 }
 

@@ -1,5 +1,6 @@
 //! The adapter on a state of its own. Actors have the number of their ID's bytes.
 
+mod copies;
 mod expiry;
 
 use serde_json::{Value, json};
@@ -71,6 +72,11 @@ impl World {
         self.send(number, method, target, &Value::Null)
     }
 
+    /// The worker's answer to a node.
+    fn answer(&self, query: &PayloadQuery) -> Vec<u8> {
+        (COMPANIONS.answer)(&Worker::new(&[]).reader(), &self.state, &query.to_bytes()).unwrap()
+    }
+
     fn held_by(&self, holder: u8) -> Vec<u64> {
         held_by(&self.state, actor(holder)).collect()
     }
@@ -95,7 +101,7 @@ fn a_record_above_the_limit_is_hidden_but_can_be_deleted() {
 
     // Holders remove their files.
     let ids = PayloadIds([2].into());
-    let query = PayloadQuery::Deleted(PayloadIds([2, 3].into())).to_bytes();
+    let query = PayloadQuery::Deleted(None, PayloadIds([2, 3].into())).to_bytes();
     assert_eq!((COMPANIONS.answer)(&Worker::new(&[]).reader(), &world.state, &query), Ok(ids.to_bytes()));
 }
 

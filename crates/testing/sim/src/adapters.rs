@@ -86,6 +86,10 @@ pub fn settings(name: &str, protocol: u32, operators: &[ActorId]) -> String {
             };
             json!({"policy": "confidential", "revision": revision, "instances": [instance]})
         }
+        synod_log::NAME if Feature::FormerReaders.is_in(protocol) => json!({"deletions": true, "revision": 2}),
+        synod_payloads::NAME if Feature::OwnCopies.is_in(protocol) => {
+            json!({"quota_mib": 16, "unique_ids": true, "expiry": true, "revision": 2})
+        }
         synod_log::NAME if Feature::Deletions.is_in(protocol) => json!({"deletions": true}),
         synod_payloads::NAME if Feature::Deletions.is_in(protocol) => {
             json!({"quota_mib": 16, "unique_ids": true, "expiry": true})

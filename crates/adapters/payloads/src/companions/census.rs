@@ -194,6 +194,7 @@ fn groups(state: &State, holder: ActorId, is_stored: impl Fn(u64) -> bool) -> Gr
     let mut records = 0;
     for id in held_by(state, holder) {
         let Some(record) = stored_record(state, id) else { continue };
+        let record = crate::copies::with_current_holders(state, id, record);
         records += 1;
         let holders: Vec<u8> = record.content.holders.iter().flat_map(|holder| holder.0).collect();
         let group = sha256(&[b"synod payload holders v1", &holders]);

@@ -1,33 +1,43 @@
 //! Removes the files of deleted payloads.
 //!
-//! Only a deletion removes a file. A file that this node need not hold stays: the node's owner may have a new ID, and a node
+//! Only a deletion removes a file, be it that of the payload or of the owner's copy. A file that this node need not hold stays: the node's owner may have a new ID, and a node
 //! that has restarted may still lack the record.
 
 use std::collections::VecDeque;
 
 use synod_companion::payloads::{PayloadIds, PayloadQuery, read_subset};
-use synod_companion::{Action, AnswerRefused, Companion, Event, Facts};
-use synod_types::Time;
+use synod_companion::{Action, AnswerRefused, Companion, Event, Facts, Identity};
+use synod_types::{Digest, NodeId, Time};
 
 use super::listing::{Listing, Step};
+use super::repair::owner_of;
 
 pub struct Removal {
+    node: NodeId,
+    /// The digest of the node's public key.
+    key: Digest,
     listing: Listing,
     actions: VecDeque<Action>,
 }
 
 impl Removal {
-    pub const fn new() -> Self {
-        Self { listing: Listing::new(), actions: VecDeque::new() }
+    pub fn new(identity: &Identity) -> Self {
+        Self {
+            node: identity.node,
+            key: identity.key.verifying_key().digest(),
+            listing: Listing::new(),
+            actions: VecDeque::new(),
+        }
     }
 }
 
 impl Companion for Removal {
-    fn handle(&mut self, now: Time, _facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
+    fn handle(&mut self, now: Time, facts: &Facts<'_>, event: Event) -> Result<(), AnswerRefused> {
         match self.listing.handle(now, event)? {
             Step::Nothing => {}
             Step::Ask(stored) => {
-                self.actions.push_back(Action::Query(PayloadQuery::Deleted(PayloadIds(stored)).into()));
+                let owner = owner_of(facts.tables, self.node, self.key);
+                self.actions.push_back(Action::Query(PayloadQuery::Deleted(owner, PayloadIds(stored)).into()));
             }
             Step::Compare { stored, answer } => {
                 let deleted = read_subset(&answer, &stored)?;

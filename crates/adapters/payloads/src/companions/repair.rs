@@ -81,7 +81,7 @@ impl Repair {
     fn compare(&mut self, now: Time, tables: Tables<'_>, event: Event) -> Result<(), AnswerRefused> {
         match self.listing.handle(now, event)? {
             Step::Nothing => {}
-            Step::Ask(stored) => match self.owner(tables) {
+            Step::Ask(stored) => match owner_of(tables, self.node, self.key) {
                 Some(owner) => {
                     self.actions.push_back(Action::Query(PayloadQuery::Missing(owner, PayloadIds(stored)).into()));
                 }
@@ -117,15 +117,15 @@ impl Repair {
         }
     }
 
-    /// The owner of this node, if the node list has it with its key.
-    fn owner(&self, tables: Tables<'_>) -> Option<ActorId> {
-        let entry = tables.node(self.node).expect("the node has read these tables")?;
-        (sha256(&[&entry.public_key]) == self.key).then_some(entry.owner)
-    }
-
     fn nodes_of_holders(&self, tables: Tables<'_>) -> VecDeque<NodeId> {
         let mut nodes = tables.nodes().expect("the node has read these tables");
         nodes.retain(|node, entry| *node != self.node && self.missing.holders.contains(&entry.owner));
         nodes.into_keys().collect()
     }
+}
+
+/// The owner of `node`, if the node list has it with the key of this digest.
+pub fn owner_of(tables: Tables<'_>, node: NodeId, key: Digest) -> Option<ActorId> {
+    let entry = tables.node(node).expect("the node has read these tables")?;
+    (sha256(&[&entry.public_key]) == key).then_some(entry.owner)
 }

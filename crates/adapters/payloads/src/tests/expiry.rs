@@ -80,7 +80,7 @@ fn an_invented_call_deletes_nothing_early() {
     world.create(1, &[2], b"for ever");
     world.time = Time(NOW + 9);
     for (expires_at, id) in [(NOW + 10, 2), (NOW + 9, 2), (0, 2), (0, 3), (NOW, 3), (NOW, 4)] {
-        let reply = world.execute(&participant(1), &ExpiryCall::Expire(Time(expires_at), id).to_bytes());
+        let reply = world.execute(&participant(1), &Call::Expire(Time(expires_at), id).to_bytes());
         assert_eq!(reply, Refusal::PayloadNotFound.reply(), "{expires_at}, {id}");
     }
     assert_eq!(world.held_by(2), [2, 3]);
@@ -188,4 +188,15 @@ fn the_setting_needs_protocol_7() {
         assert_eq!(with_defaults(settings.as_bytes(), protocol).as_deref(), expected, "{settings}");
     }
     assert_eq!([all, refused].map(|settings| Payloads.protocol_needed(settings.as_bytes())), [7, 7]);
+}
+
+#[test]
+fn clients_read_nothing_between_the_expiry_and_its_commit() {
+    let mut world = World::with_settings(ON);
+    let id = world.create_until(NOW + 10)["id"].as_u64().unwrap();
+    for (now, deleted_by) in [(NOW + 9, None), (NOW + 10, Some(actor(1)))] {
+        let answer = world.answer(&PayloadQuery::RecordAt(actor(2), id, Time(now)));
+        assert_eq!(synod_companion::payloads::read_record(&answer).unwrap().unwrap().deleted_by(), deleted_by);
+    }
+    assert_eq!(world.held_by(2), [id], "only the ledger's time removes files");
 }

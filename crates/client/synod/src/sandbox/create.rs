@@ -85,8 +85,8 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
 fn adapter_settings(name: &str, genesis: &Genesis, args: &SandboxArgs) -> String {
     match name {
         synod_evm::NAME => evm_settings(args.policy.unwrap_or(ReadPolicy::Transparent)),
-        synod_log::NAME => r#"{"deletions": true}"#.into(),
-        synod_payloads::NAME => r#"{"quota_mib": 1024, "unique_ids": true, "expiry": true}"#.into(),
+        synod_log::NAME => r#"{"deletions": true, "revision": 2}"#.into(),
+        synod_payloads::NAME => r#"{"quota_mib": 1024, "unique_ids": true, "expiry": true, "revision": 2}"#.into(),
         synod_sawtooth::NAME => sawtooth_settings(genesis),
         synod_corda::NAME => r#"{"notaries": []}"#.into(),
         _ => String::new(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use synod_types::codec::field::List;
 use synod_types::limits::NODES_MAX;
-use synod_types::{ActorId, Decode, Encode, encode_fields, encode_variants};
+use synod_types::{ActorId, Decode, Encode, Time, encode_fields, encode_variants};
 
 use super::record::Record;
 use super::{NAME, PAYLOAD_BYTES_MAX};
@@ -16,13 +16,15 @@ pub enum PayloadQuery {
     Any,
     /// The record of a payload, if this actor may see it: see [`read_record`].
     Record(ActorId, u64),
+    /// The same for a client at this time. An expired payload is deleted, even if the network could not commit that yet.
+    RecordAt(ActorId, u64, Time),
     /// Those of these payloads that the nodes of this holder must store: see [`read_subset`].
     Held(ActorId, PayloadIds),
     /// What a node of this holder has of each [group](synod_governance::gate::PayloadGroup), if it stores these payloads.
     /// Also the groups that each of these owners holds.
     Groups(ActorId, PayloadIds, NodeOwners),
-    /// Those of these payloads that are deleted: see [`read_subset`].
-    Deleted(PayloadIds),
+    /// Those of these payloads that are deleted, or whose copy the node's owner has removed: see [`read_subset`].
+    Deleted(Option<ActorId>, PayloadIds),
     /// The payloads that the nodes of this holder must store in addition to these, and their holders.
     Missing(ActorId, PayloadIds),
 }
@@ -36,7 +38,7 @@ pub struct NodeOwners(pub BTreeSet<ActorId>);
 
 impl From<PayloadQuery> for Query {
     fn from(query: PayloadQuery) -> Self {
-        let is_quick = matches!(query, PayloadQuery::Any | PayloadQuery::Record(..));
+        let is_quick = matches!(query, PayloadQuery::Any | PayloadQuery::Record(..) | PayloadQuery::RecordAt(..));
         Self { kit: NAME, bytes: query.to_bytes().into(), is_quick }
     }
 }
@@ -69,9 +71,10 @@ encode_variants! {
     PayloadQuery {
         0 => Any,
         1 => Record(reader, id),
+        9 => RecordAt(reader, id, now),
         2 => Held(holder, ids),
         8 => Groups(holder, stored, owners),
-        3 => Deleted(ids),
+        3 => Deleted(owner, ids),
         4 => Missing(holder, stored),
     }
 }

@@ -1,4 +1,4 @@
-//! Deletions of payloads may use the reserve of disk space: they free more than they take, and a law may require them.
+//! Deletions and expiries of payloads may use the reserve of disk space: they free more than they take, and a law may require them.
 //!
 //! Each actor has a quota for them, apart from its quota for governance. So a member that deletes much can still vote.
 
@@ -76,6 +76,7 @@ mod tests {
         let create = || Call::Create(Content { digest: Digest::default(), size: 1, holders: Default::default() });
         let mut deletions = Deletions::default();
         assert!(admit(&mut deletions, 1, 1, &[Call::Delete(7)]));
+        assert!(admit(&mut deletions, 1, 1, &[Call::Expire(synod_types::Time(5), 7)]));
         assert!(!admit(&mut deletions, 1, 0, &[Call::Delete(7)]), "the same bytes for another adapter");
         assert!(!admit(&mut deletions, 1, 1, &[create()]));
         assert!(!admit(&mut deletions, 1, 1, &[Call::Delete(7), create()]));

@@ -54,7 +54,7 @@ impl Payloads {
             return false;
         }
         let Some(Ok(stored)) = self.on_disk(actor, |payloads| payloads.store.list()).await else { return false };
-        let query = PayloadQuery::Deleted(PayloadIds(stored.clone()));
+        let query = PayloadQuery::Deleted(self.owner(self.network.own), PayloadIds(stored.clone()));
         let Ok(deleted) = committed.worker.inquire(query.into(), |answer| read_subset(&answer, &stored)).await else {
             return false;
         };

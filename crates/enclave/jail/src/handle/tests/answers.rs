@@ -60,7 +60,7 @@ fn answers_must_fit_their_queries() {
     }
     let asked = BTreeSet::from([7]);
     let deleted = || {
-        let query = PayloadQuery::Deleted(PayloadIds(asked.clone()));
+        let query = PayloadQuery::Deleted(None, PayloadIds(asked.clone()));
         handle.inquire(query.into(), |answer| read_subset(&answer, &asked))
     };
     let answer = |id| ForCompanion(PayloadIds([id].into()).to_bytes().into());
