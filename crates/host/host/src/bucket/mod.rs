@@ -180,9 +180,14 @@ impl Archive {
         self.link.read_exact(&chunk_name(first_index), range)
     }
 
-    /// The stored index of that file; `None` if the bucket has lost it.
+    /// The stored index of that file; `None` if the bucket has lost it, which raises the alert.
     pub(crate) fn read_index(&self, first_index: LogIndex) -> io::Result<Option<Bytes>> {
-        self.link.read(&index_name(first_index), 0..INDEX_BYTES_MAX)
+        let name = index_name(first_index);
+        let index = self.link.read(&name, 0..INDEX_BYTES_MAX)?;
+        if index.is_none() {
+            self.link.note_failure(&io::Error::other(format!("the bucket lacks {name}")));
+        }
+        Ok(index)
     }
 
     /// Raises the alert, because the bucket has returned a file of the ledger with wrong bytes.

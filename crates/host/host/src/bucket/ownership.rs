@@ -25,13 +25,19 @@ pub fn claim(objects: &dyn Objects, catalog: &Catalog, has_moved_files: bool) ->
         }
         put_checked(objects, OWNER, &marker(id).into())?;
     }
+    check_catalog_is_current(catalog, &copied)?;
+    Ok(copied)
+}
+
+/// Checks that the node has no older catalog than the bucket, in which these pages are `copied`.
+pub fn check_catalog_is_current(catalog: &Catalog, copied: &BTreeSet<u64>) -> io::Result<()> {
     // The node writes each page to its disk first.
     if copied.last() > catalog.journal().numbers().last() {
         return Err(io::Error::other(
             "the catalog in the bucket is newer than that of this node, whose directory must be an old copy",
         ));
     }
-    Ok(copied)
+    Ok(())
 }
 
 /// Whether the node with `catalog` owns the bucket. Otherwise, it may [`claim`] it.
@@ -39,6 +45,7 @@ pub fn is_claimed(objects: &dyn Objects, catalog: &Catalog, has_moved_files: boo
     match owner(objects)? {
         Some(owner) if Some(&owner) == catalog.id().map(marker).as_ref() => Ok(true),
         Some(_) => Err(io::Error::other(OF_ANOTHER_NODE)),
+        None if has_moved_files && !copied_pages(objects)?.is_empty() => Err(owner_has_vanished()),
         None if has_moved_files => Err(io::Error::other(
             "the bucket lacks this node's earlier files; has the node archived them under another URL?",
         )),
@@ -54,8 +61,12 @@ pub fn check(objects: &dyn Objects, catalog: &Catalog) -> io::Result<()> {
     match owner(objects)? {
         Some(owner) if Some(&owner) == catalog.id().map(marker).as_ref() => Ok(()),
         Some(_) => Err(io::Error::other(OF_ANOTHER_NODE)),
-        None => Err(io::Error::other(format!("the object {OWNER} has vanished from the bucket"))),
+        None => Err(owner_has_vanished()),
     }
+}
+
+fn owner_has_vanished() -> io::Error {
+    io::Error::other(format!("the object {OWNER} has vanished from the bucket"))
 }
 
 fn owner(objects: &dyn Objects) -> io::Result<Option<Vec<u8>>> {

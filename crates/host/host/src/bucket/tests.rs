@@ -596,8 +596,27 @@ fn a_node_uses_only_its_own_bucket() {
         let objects_before = world.bucket.objects.lock().clone();
         let mut node = world.start();
         node.grow(60);
+        assert!(node.ledger.archive().probe().is_err());
         assert!(node.archive().is_failing && *world.bucket.objects.lock() == objects_before);
     }
+}
+
+#[test]
+fn a_probe_names_the_object_that_the_bucket_has_lost() {
+    let world = World::in_directory();
+    let mut node = world.start();
+    node.grow(20);
+    node.archive();
+    let archive = node.ledger.archive();
+    archive.probe().unwrap();
+
+    let chunk = chunk_name(archive.ledger_files()[0].first_index);
+    world.bucket.put(&chunk, "cut".into()).unwrap();
+    assert_eq!(archive.probe().unwrap_err().to_string(), format!("the bucket has {chunk} with a wrong size"));
+    world.bucket.delete(&chunk).unwrap();
+    assert_eq!(archive.probe().unwrap_err().to_string(), format!("the bucket lacks {chunk}"));
+    world.bucket.delete("owner").unwrap();
+    assert_eq!(archive.probe().unwrap_err().to_string(), "the object owner has vanished from the bucket");
 }
 
 #[test]

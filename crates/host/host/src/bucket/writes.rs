@@ -1,5 +1,6 @@
 //! The writes to the bucket that the archiver shares with the thread that [fills a gap](crate::ledger).
 
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
@@ -8,7 +9,7 @@ use synod_types::chunk::append_record;
 use synod_types::{Encoder, LogIndex, Seqno};
 
 use super::catalog::{Entry, FileEntry};
-use super::journal::page_name;
+use super::journal::{copied_pages, page_name};
 use super::link::put_checked;
 use super::{Archive, ArchivedFile, chunk_name, history, index_name, ownership};
 
@@ -87,12 +88,28 @@ impl Archive {
         Ok(())
     }
 
-    /// Checks that the bucket responds, and is unused or this node's own. Writes nothing.
+    /// Checks that the bucket responds, and is unused or this node's own, with all its files of the ledger. Writes nothing.
     ///
     /// # Errors
     /// If not.
     pub fn probe(&self) -> io::Result<()> {
-        ownership::is_claimed(&**self.link.objects()?, &self.catalog, self.archived_bytes() > 0).map(drop)
+        let objects = &**self.link.objects()?;
+        if !ownership::is_claimed(objects, &self.catalog, self.archived_bytes() > 0)? {
+            return Ok(());
+        }
+        ownership::check_catalog_is_current(&self.catalog, &copied_pages(objects)?)?;
+        let sizes = BTreeMap::from_iter(objects.list("ledger")?);
+        for file in self.ledger_files() {
+            let name = chunk_name(file.first_index);
+            match sizes.get(&name) {
+                None => return Err(io::Error::other(format!("the bucket lacks {name}"))),
+                Some(size) if *size != file.size => {
+                    return Err(io::Error::other(format!("the bucket has {name} with a wrong size")));
+                }
+                Some(_) => {}
+            }
+        }
+        Ok(())
     }
 
     /// Whether `node.toml` names a bucket.

@@ -45,7 +45,8 @@ pub fn read(file: &ChunkFile, size: u64) -> Result<Option<Vec<Entry>>, LedgerErr
         (None, Some(slots)) => slots.read(file.place.start).map(Bytes::from),
         (None, None) => fs::read(path(file)).ok().map(Bytes::from),
     };
-    let entries = bytes.and_then(|bytes| decode(file, size, &bytes));
+    let Some(bytes) = bytes else { return Ok(None) };
+    let entries = decode(file, size, &bytes);
     if entries.is_none() {
         file.report_if_in_bucket();
     }
