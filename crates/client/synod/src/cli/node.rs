@@ -83,9 +83,13 @@ pub enum NodeCommand {
     ///
     /// With --json: {"nodes": [{"id", "url", "pid", "role", "view", "last", "committed", "disk_low", "memory_low", "growth", "protocol": {"in_force", "known", "known_by_all"}, "dir", "problem"}],
     /// "state": {"quota", "actors": [{"id", "name", "used"}]}, "certificates": [{"holder": "member", "participant" or "leaf",
-    /// "name", "expires": seconds since 1970}], "keys": {"needed", "holders": [{"name", "reachable"}]}}; a node that does not
+    /// "name", "expires": seconds since 1970}], "keys": {"needed", "missing_share_keys", "holders": [{"name", "reachable",
+    /// "has_share_key"}]}}; a node that does not
     /// answer has null for all but id, url, dir and problem, which says why, and "state" and "keys" are null if no node reports
     /// them. "pause": {"after", "root"} appears while the network waits for a vote after a stop of all nodes. Exit status 1 if one did not answer.
+    ///
+    /// A warning appears if the network is paused, if backups cannot recover it because share keys are missing, or if a node has
+    /// "archive_failing": true. `synod doctor` fails in these cases.
     ///
     /// Each node also has "worker": {"running", "stalled", "seccomp", "landlock", "restarts"}, or null.
     /// A warning appears if the worker, the process that runs adapters, is down or not jailed.

@@ -1,4 +1,4 @@
-//! Who can restore the network's keys after a stop of all nodes, for `synod node status`.
+//! Who can restore the network's keys after a stop of all nodes or after their loss, for `synod node status` and `synod doctor`.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde::Serialize;
 use synod_client::governance::Governance;
 use synod_client::{Client, Request};
 use synod_governance::Constitution;
-use synod_governance::entries::shares_needed;
+use synod_governance::gate::Gate;
 use synod_governance::view::ConstitutionView;
 use synod_types::NodeId;
 use tokio::time::timeout;
@@ -19,6 +19,8 @@ use crate::failure::SAME_VERSION;
 pub struct KeyHolders {
     /// How many of them restore the keys together.
     needed: usize,
+    /// How many more of them must register a share key before backups can recover the network.
+    missing_share_keys: usize,
     holders: Vec<KeyHolder>,
 }
 
@@ -27,6 +29,7 @@ struct KeyHolder {
     name: String,
     /// Whether one of its nodes responds.
     reachable: bool,
+    has_share_key: bool,
     /// Whether the network file contains one of its nodes.
     #[serde(skip)]
     is_listed: bool,
@@ -57,10 +60,26 @@ impl KeyHolders {
             let nodes = constitution.nodes.iter().filter(|(_, node)| node.owner == owner);
             let found = nodes.filter_map(|(id, _)| responds(*id)).max();
             let name = constitution.name_of(&owner).map_or_else(|| owner.to_hex(), str::to_owned);
-            KeyHolder { name, reachable: found == Some(true), is_listed: found.is_some() }
+            let has_share_key = constitution.share_keys.contains_key(&owner);
+            KeyHolder { name, reachable: found == Some(true), has_share_key, is_listed: found.is_some() }
         };
-        let holders: Vec<_> = constitution.share_holders().into_iter().map(holder).collect();
-        Self { needed: shares_needed(constitution.share_threshold, holders.len()), holders }
+        let gate = Gate::of_constitution(constitution);
+        let holders = gate.share_holders().into_iter().map(holder).collect();
+        Self { needed: gate.shares_needed(), missing_share_keys: gate.missing_share_keys(), holders }
+    }
+
+    /// Why backups cannot recover the network once its machines are lost; `None` if they can.
+    pub fn recovery_problem(&self) -> Option<String> {
+        if self.missing_share_keys == 0 {
+            return None;
+        }
+        let lacking = self.holders.iter().filter(|holder| !holder.has_share_key);
+        let names: Vec<_> = lacking.map(|holder| holder.name.as_str()).collect();
+        Some(format!(
+            "the network cannot be recovered from backups: it needs a share key of {} more of these organisations: {}",
+            self.missing_share_keys,
+            names.join(", ")
+        ))
     }
 
     /// The organisations as text; empty if there is only one.
@@ -70,7 +89,7 @@ impl KeyHolders {
             return String::new();
         }
         let mut text = format!("\nif all nodes stop, {} of {count} organisations must start theirs\n", self.needed);
-        for KeyHolder { name, reachable, is_listed } in &self.holders {
+        for KeyHolder { name, reachable, is_listed, .. } in &self.holders {
             let state = match (reachable, is_listed) {
                 (true, _) => "responds",
                 (false, true) => "no answer",
@@ -96,21 +115,38 @@ impl KeyHolders {
     }
 }
 
+/// The remedy for a [`KeyHolders::recovery_problem`].
+pub const SHARE_KEY_HINT: &str = "each of them runs synod share new, and members accept the proposal that it prints";
+
 /// How long to wait for the constitution.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+const WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
+    use synod_governance::entries::shares_needed;
+
     use super::*;
 
     fn holders(reachable: &[bool]) -> KeyHolders {
         let holder = |(place, reachable): (usize, &bool)| KeyHolder {
             name: format!("port {place}"),
             reachable: *reachable,
+            has_share_key: true,
             is_listed: true,
         };
         let holders: Vec<_> = reachable.iter().enumerate().map(holder).collect();
-        KeyHolders { needed: shares_needed(None, holders.len()), holders }
+        KeyHolders { needed: shares_needed(None, holders.len()), missing_share_keys: 0, holders }
+    }
+
+    #[test]
+    fn holders_without_a_share_key_are_named_if_too_few_have_one() {
+        let mut holders = holders(&[true, true, true]);
+        holders.holders[0].has_share_key = false;
+        assert_eq!(holders.recovery_problem(), None);
+        holders.holders[2].has_share_key = false;
+        holders.missing_share_keys = 1;
+        let problem = holders.recovery_problem().unwrap();
+        assert!(problem.ends_with("a share key of 1 more of these organisations: port 0, port 2"), "{problem}");
     }
 
     #[test]

@@ -4,6 +4,7 @@ pub(super) mod clocks;
 mod cosigners;
 mod damage;
 mod links;
+pub(super) mod metrics;
 pub(super) mod protection;
 mod protocol;
 mod retention;
@@ -91,6 +92,7 @@ pub struct NodeLine {
     disk_stalled: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     stalled_files: Vec<String>,
+    archive_failing: Option<bool>,
     memory_low: Option<bool>,
     growth: Option<Growth>,
     protocol: Option<NodeProtocol>,
@@ -131,6 +133,7 @@ impl NodeLine {
             disk_low: answer.map(|status| status.disk_low),
             disk_stalled: answer.is_some_and(|status| status.disk_stalled),
             stalled_files: answer.map(|status| status.stalled_files.clone()).unwrap_or_default(),
+            archive_failing: None,
             memory_low: answer.map(|status| status.memory_low),
             growth: answer.and_then(|status| status.growth),
             protocol: None,
@@ -162,6 +165,21 @@ impl NodeLine {
              hint: check that disk or its mount; the node returns by itself, and a restart does not help",
             self.id
         ))
+    }
+
+    /// Whether the node has caught up, and serves clients.
+    fn takes_part(&self) -> bool {
+        matches!(self.role.as_deref(), Some("leader" | "follower" | "validator" | "replica"))
+    }
+
+    /// A warning if the node's archive fails, or if a node that serves clients has not said whether it does.
+    fn archive_warning(&self) -> Option<String> {
+        let finding = match self.archive_failing {
+            Some(true) => format!("the archive of node {} is failing", self.id),
+            None if self.takes_part() => format!("node {} has not said whether its archive works", self.id),
+            Some(false) | None => return None,
+        };
+        Some(format!("warning: {finding}\nhint: read the node's log, and run synod doctor on its machine"))
     }
 
     fn text(&self) -> String {
@@ -202,6 +220,9 @@ fn warn_of_omitted_voters(shown: &Nodes, constitution: &Constitution) {
 
 /// Shows the status of every node. Exit status 1 if one does not respond.
 ///
+/// Scripts wait for this exit status before they resume a network, or upgrade the next node. So the faults of a network that
+/// responds are warnings here, and failures of `synod doctor`.
+///
 /// # Errors
 /// If the network file is unusable.
 pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> {
@@ -214,18 +235,13 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
         node.protocol = client.status_and_protocol(NodeId(node.id)).await.ok().map(|(_, protocol)| protocol);
         node.worker = client.worker(NodeId(node.id)).await.ok().flatten();
         node.damaged_files = client.damaged_files(NodeId(node.id)).await.unwrap_or_default();
+        node.archive_failing = metrics::is_archive_failing(&client, NodeId(node.id)).await;
     }
     let responding: Vec<_> =
         nodes.nodes.iter().filter(|node| node.role.is_some()).map(|node| NodeId(node.id)).collect();
     nodes.wrong_clocks = clocks::ask(&client, &responding).await;
     nodes.state = usage(&client, &nodes).await;
-    let constitution = match nodes.most_recent() {
-        Some(node) => key_holders::constitution(&client, node).await,
-        None => None,
-    };
-    let responds = |id: NodeId| nodes.nodes.iter().find(|node| node.id == id.0).map(|node| node.role.is_some());
-    nodes.keys = constitution.as_ref().map(|constitution| KeyHolders::of(constitution, responds));
-    nodes.margins = constitution.as_ref().map(|constitution| Margins::of(constitution, &nodes.statuses()));
+    let constitution = nodes.add_keys_and_margins(&client).await;
     if json {
         output::json(&nodes)?;
     } else {
@@ -267,6 +283,11 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     {
         eprintln!("{warning}");
     }
+    match nodes.keys.as_ref().map(KeyHolders::recovery_problem) {
+        Some(Some(problem)) => eprintln!("warning: {problem}\nhint: {}", key_holders::SHARE_KEY_HINT),
+        Some(None) => {}
+        None => eprintln!("warning: no node could be asked whether the network commits, and can be recovered"),
+    }
     for clock in &nodes.wrong_clocks {
         eprintln!("warning: {}\nhint: {}", clocks::describe(clock), clocks::HINT);
     }
@@ -276,6 +297,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
             eprintln!("{warning}");
         }
         if let Some(warning) = node.stall_warning() {
+            eprintln!("{warning}");
+        }
+        if let Some(warning) = node.archive_warning() {
             eprintln!("{warning}");
         }
         for file in &node.damaged_files {
@@ -405,7 +429,7 @@ fn latest(statuses: &[(NodeId, Result<NodeStatus, LinkError>)]) -> Option<&NodeS
 /// What members do about a pause.
 pub fn pause_warning(Pause { after, root }: Pause) -> String {
     format!(
-        "warning: all nodes were stopped after transaction number {after}, so the network serves no applications\n\
+        "warning: all nodes were stopped after transaction number {after}, so the network is paused and serves no applications\n\
          hint: check with synod receipt get that it has your last transactions, then let members accept this proposal:\n\n\
          [[action]]\naction = \"resume_network\"\nafter = {after}\nroot = \"{root}\""
     )
@@ -443,9 +467,7 @@ fn certificate_hints(certificates: &[CertificateExpiring]) -> impl Iterator<Item
 
 /// Reads the state usage from the first node that responds.
 async fn usage(client: &Client, nodes: &Nodes) -> Option<StateUsage> {
-    let takes_part =
-        |node: &&NodeLine| matches!(node.role.as_deref(), Some("leader" | "follower" | "validator" | "replica"));
-    client.usage(NodeId(nodes.nodes.iter().find(takes_part)?.id)).await.ok()
+    client.usage(NodeId(nodes.nodes.iter().find(|node| node.takes_part())?.id)).await.ok()
 }
 
 fn usage_text(state: &StateUsage) -> String {
@@ -483,6 +505,15 @@ fn size(bytes: u64) -> String {
 }
 
 impl Nodes {
+    /// Fills in what follows from the constitution, and returns it; `None` if no node sends it.
+    pub async fn add_keys_and_margins(&mut self, client: &Client) -> Option<Constitution> {
+        let constitution = key_holders::constitution(client, self.most_recent()?).await?;
+        let responds = |id: NodeId| self.nodes.iter().find(|node| node.id == id.0).map(|node| node.role.is_some());
+        self.keys = Some(KeyHolders::of(&constitution, responds));
+        self.margins = Some(Margins::of(&constitution, &self.statuses()));
+        Some(constitution)
+    }
+
     fn statuses(&self) -> Statuses<'_> {
         self.nodes.iter().map(|node| (NodeId(node.id), node.status.as_ref())).collect()
     }

@@ -138,12 +138,13 @@ fn a_faulty_bucket_loses_nothing_and_stops_no_write() {
     fill_file(&dirs, &identity);
     wait_until("the alert is raised", || (number(&mut client, "synod_archive_failing") == 1).then_some(()));
     assert_eq!(chunk_count(dirs[0]), 3);
+    let doctor = || run(["doctor", "--dir", dirs[0].to_str().unwrap()]).stdout;
+    wait_until("the doctor fails for the archive", || doctor().find("FAILED   archive"));
     sample.check(&mut client);
     storage.set_mode(StorageMode::Healthy);
     wait_until("the file moves", || (chunk_count(dirs[0]) == 2).then_some(()));
     sample.check(&mut client);
-    let doctor = || run(["doctor", "--dir", dirs[0].to_str().unwrap()]).stdout;
-    assert!(doctor().contains("responds, and has 1 file(s) of the ledger"), "{}", doctor());
+    wait_until("the doctor finds the archive healthy", || doctor().find("responds, and has 1 file(s) of the ledger"));
 
     // From now on, no write commits without this node. It starts without its bucket, and with empty caches.
     running.pop().unwrap().stop();

@@ -28,6 +28,9 @@ fn members_resume_the_network_with_the_printed_proposal() {
     assert!(refused.stderr.contains("(NetworkPaused, status 423)"), "{refused:?}");
     sandbox.synod(&["receipt", "get", written.trim()]).succeeded();
 
+    let doctor = sandbox.synod(&["doctor", "--dir", sandbox.nodes[0].dir.to_str().unwrap()]);
+    assert!(doctor.status == 1 && doctor.stdout.contains("FAILED   network       it is paused"), "{doctor:?}");
+
     let status = sandbox.synod(&["node", "status"]).succeeded().stderr;
     let proposal = &status[status.find("[[action]]").expect("the status contains the proposal")..];
     let (_, seqno) = written.trim().split_once('.').expect("a transaction ID");

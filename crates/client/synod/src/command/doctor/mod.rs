@@ -4,6 +4,7 @@
 
 mod clocks;
 mod deadline;
+mod health;
 mod machine;
 mod network;
 mod permissions;
@@ -121,6 +122,10 @@ pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
     // A node that waits for a vote serves no status.
     let takes_part = is_running && !standing.awaits_vote;
     findings.extend(network::running_nodes(Some((&dir, &config)), network_file, identity, takes_part).await);
+    // The running node's own failures weigh more than a probe that has succeeded.
+    if findings.iter().any(|finding| finding.check == "archive" && finding.result == Outcome::Failed) {
+        findings.retain(|finding| finding.check != "archive" || finding.result != Outcome::Ok);
+    }
     report(&findings, is_running, json)
 }
 

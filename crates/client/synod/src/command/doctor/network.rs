@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use synod_client::{Client, ClientOptions, Network, NodeStatus, Request, now};
+use synod_client::{Client, ClientOptions, Network, NodeStatus, now};
 use synod_crypto::Certificate;
 use synod_crypto::slot::slot_of;
 use synod_daemon::node_dir::{NodeDir, SLOT_CERTIFICATE};
@@ -15,7 +15,8 @@ use synod_types::NodeId;
 use tokio::time::timeout;
 
 use super::machine::validity;
-use super::{Finding, Outcome};
+use super::{Finding, Outcome, health};
+use crate::command::node::metrics;
 use crate::command::node::protection::{LOST_KEY_HINT, lost_decryption_key};
 
 /// Whether a stopped node could listen, or a running one does.
@@ -76,7 +77,7 @@ pub(super) async fn peers(dir: &NodeDir, config: &NodeConfig) -> Vec<Finding> {
     findings
 }
 
-/// The identity, the clock, and the node's own status. `identity` replaces that of the network file.
+/// The identity, the clock, the network's health, and the node's own status. `identity` replaces that of the network file.
 pub(super) async fn running_nodes(
     node: Option<(&NodeDir, &NodeConfig)>,
     network_file: Option<&Path>,
@@ -84,12 +85,9 @@ pub(super) async fn running_nodes(
     is_running: bool,
 ) -> Vec<Finding> {
     let Some(path) = network_file else {
-        return vec![Finding::new(
-            "clock",
-            Outcome::Skipped,
-            "there is no network file",
-            "set --nodes, to compare it with the other nodes'",
-        )];
+        let hint = "set --nodes, to compare it with the other nodes'";
+        let clock = Finding::new("clock", Outcome::Skipped, "there is no network file", hint);
+        return vec![clock, health::without_network_file()];
     };
     let options = ClientOptions { response_timeout: RESPONSE_TIME_MAX, ..ClientOptions::default() };
     let client = match Network::load_as(path, identity).and_then(|network| Client::with_options(network, options)) {
@@ -110,6 +108,7 @@ pub(super) async fn running_nodes(
     let (of_this_machine, of_nodes) = tokio::join!(clock(&client, own), super::clocks::of_nodes(&client, own));
     findings.push(of_this_machine);
     findings.extend(of_nodes);
+    findings.extend(health::of_network(&client, is_running || node.is_none()).await);
     let Some((_, config)) = node else {
         findings.push(access(&client).await);
         return findings;
@@ -126,6 +125,9 @@ pub(super) async fn running_nodes(
         ));
         return findings;
     };
+    if config.bucket().is_some() {
+        findings.extend(health::of_bucket(&client, own).await);
+    }
     let status = client.status(own).await;
     let loss = status.as_ref().ok().and_then(lost_decryption_key);
     findings.extend(loss.map(|loss| Finding::new("decryption key", Outcome::Warning, loss, LOST_KEY_HINT)));
@@ -200,10 +202,7 @@ fn role(own: NodeId, status: &NodeStatus) -> Finding {
 async fn clock(client: &Client, own: Option<NodeId>) -> Finding {
     let offset = async |node: NodeId| {
         let before = now().seconds();
-        let metrics = client.send_to(node, &Request::get("/node/metrics")).await.ok()?.body;
-        let time = String::from_utf8_lossy(&metrics)
-            .lines()
-            .find_map(|line| line.strip_prefix("synod_clock_timestamp_seconds ")?.parse::<u64>().ok())?;
+        let time = metrics::clock_seconds(client, node).await?;
         Some(time.abs_diff(time.clamp(before, now().seconds().max(before))))
     };
     let others = client.nodes().into_iter().map(|node| node.id).filter(|node| Some(*node) != own);

@@ -168,10 +168,13 @@ fn bucket(dir: &NodeDir, config: &NodeConfig) -> Option<Finding> {
         let directory: &Path = if config.directory.is_dir() { &config.directory } else { dir };
         let archive =
             Archive::of_directory(directory, Some(objects)).hint("start the node, which restores the catalog")?;
-        archive.probe().hint("check `archive` in node.toml, and the credentials in archive.env or the environment")?;
+        archive.probe().hint(
+            "check `archive` in node.toml and the node's credentials; the manual's page on archives has other remedies",
+        )?;
         Ok(archive.ledger_files().len())
     };
-    Some(match probe() {
+    // A running node may add or delete a file between the reading of its catalog and the listing of the bucket.
+    Some(match probe().or_else(|_| probe()) {
         Ok(count) => Finding::ok("archive", format!("{url} responds, and has {count} file(s) of the ledger")),
         Err(failure) => Finding::failed("archive", &failure),
     })

@@ -60,6 +60,19 @@ fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
 }
 
 #[test]
+fn an_archive_that_fails_or_is_unknown_gets_a_warning() {
+    for (role, archive_failing, expected) in [
+        (Some("follower"), Some(true), Some("warning: the archive of node 2 is failing")),
+        (Some("follower"), None, Some("warning: node 2 has not said whether its archive works")),
+        (Some("follower"), Some(false), None),
+        (None, None, None),
+    ] {
+        let warning = NodeLine { archive_failing, ..line(role) }.archive_warning();
+        assert_eq!(warning.as_deref().and_then(|warning| warning.lines().next()), expected);
+    }
+}
+
+#[test]
 fn certificates_are_shown_with_their_remaining_days() {
     let all =
         [expiring("member", "North", 99), expiring("member", "South", 101), expiring("leaf", "desk", 100 + 3 * 86_400)];
@@ -117,11 +130,11 @@ fn the_json_has_exactly_the_documented_fields() {
     let json = |line| serde_json::to_string(&nodes(vec![line])).unwrap();
     assert_eq!(
         json(line(Some("leader"))),
-        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"memory_low":false,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"archive_failing":null,"memory_low":false,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
     );
     assert_eq!(
         json(line(None)),
-        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"memory_low":null,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":null,"view":null,"last":null,"committed":null,"disk_low":null,"archive_failing":null,"memory_low":null,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":"the response timed out"}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
     );
 }
 
