@@ -11,7 +11,7 @@ pub struct NewNodeArgs {
     /// The node's name in the constitution.
     #[arg(long)]
     pub name: String,
-    /// The owner: an actor's id of 64 hexadecimal digits, or the actor's certificate.
+    /// The owner: an actor's certificate, or its ID if a running network confirms that.
     #[arg(long, value_name = "ACTOR|FILE")]
     pub owner: String,
     /// The public address for clients, `host:port`. It is in the constitution, and in the network file of founders.

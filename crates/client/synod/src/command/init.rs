@@ -81,7 +81,8 @@ mod tests {
     fn a_node_for_a_vm_gets_a_request_instead_of_a_key() {
         let folder = tempfile::tempdir().unwrap();
         let dir = NodeDir::new(folder.path().join("node"));
-        let owner = "a".repeat(64);
+        let network = crate::sandbox::made_for_test(1);
+        let owner = network.path().join("members/member-1.crt").display().to_string();
         let text = dir.display().to_string();
         let line = ["synod", "node", "init", "--keys-at-start", "--dir", &text, "--name", "west", "--owner", &owner];
         let addresses = ["--address", "--client-address", "--peer-address"].map(|name| [name, "127.0.0.1:7000"]);

@@ -14,11 +14,11 @@ use crate::runtime::wait_for;
 
 /// Checks the value of `--owner`, which a command will print in a proposal.
 ///
-/// These commands also work offline. If neither `network_file` nor `SYNOD_NODES` leads to a network, an ID gets only a warning, and
-/// `synod proposal submit` checks it later.
+/// Only a network can tell an actor's ID from a key. If neither `network_file` nor `SYNOD_NODES` leads to one, the user passes the
+/// certificate instead.
 ///
 /// # Errors
-/// If the value is an ID that the network has not published.
+/// If the value looks like an ID, and no network confirms that it is one.
 pub fn check_owner(owner: &str, network_file: Option<&Path>) -> Result<(), Failure> {
     let Some(id) = ActorId::from_hex(owner) else { return Ok(()) };
     let network_file = network_file.map(Path::to_owned).or_else(|| env::var_os("SYNOD_NODES").map(PathBuf::from));
@@ -27,13 +27,13 @@ pub fn check_owner(owner: &str, network_file: Option<&Path>) -> Result<(), Failu
         None => None,
     };
     match is_published {
-        Some(true) => {}
-        Some(false) => return Err(Failure::new(format!("--owner: {NO_SUCH_ACTOR}"), "pass the actor's certificate")),
-        None => eprintln!(
-            "warning: no network has confirmed that --owner is an actor's ID and not a private key; a certificate is safer"
-        ),
+        Some(true) => Ok(()),
+        Some(false) => Err(Failure::new(format!("--owner: {NO_SUCH_ACTOR}"), "pass the actor's certificate")),
+        None => Err(Failure::new(
+            "--owner: no network has confirmed that the value is an actor's ID, and not a private key",
+            "pass the actor's certificate, or set SYNOD_NODES to the file of a running network",
+        )),
     }
-    Ok(())
 }
 
 /// `None` if the network does not answer.

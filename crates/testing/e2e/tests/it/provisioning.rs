@@ -412,10 +412,7 @@ fn a_living_network_is_upgraded_node_by_node() {
 fn a_file_that_is_no_release_is_refused_before_any_key_is_created() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("notes.txt"), "release notes").unwrap();
-    let node = format!(
-        "--name new --owner {} --address new.example.org:7000 --client-address 127.0.0.1:7000 --peer-address 127.0.0.1:7001",
-        "a".repeat(64)
-    );
+    let node = "--name new --owner owner.crt --address new.example.org:7000 --client-address 127.0.0.1:7000 --peer-address 127.0.0.1:7001";
     for command in [
         format!("node init {node}"),
         format!("node join {node} --id 4 --like old"),

@@ -162,18 +162,12 @@ fn joins_warn_of_addresses_that_a_boot_reverts() {
     let silent_peers = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [old, new] = silent_peers.each_ref().map(|peer| peer.local_addr().unwrap().to_string());
     let [client, peer] = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    world.run("synod identity new --name west --ca --out west");
     let init = world.run(&format!(
-        "synod node init --keys-at-start --dir node --name west --owner {} --address {client} \
-             --client-address {client} --peer-address {peer} --peer 1={old}",
-        "a".repeat(64)
+        "synod node init --keys-at-start --dir node --name west --owner west.crt --address {client} \
+             --client-address {client} --peer-address {peer} --peer 1={old}"
     ));
-    // No network exists that could confirm the owner's ID.
-    let mut warnings = init.stderr.lines().filter(|line| line.contains("warning"));
-    assert!(
-        warnings.all(|line| line.contains("--owner")),
-        "a confidential machine needs no operator's word: {}",
-        init.stderr
-    );
+    assert!(!init.stderr.contains("warning"), "a confidential machine needs no operator's word: {}", init.stderr);
     let _node = RunningNode::with_vm_disk(&world.path("node"), &vm_disk(&world.path("node")));
     let join = format!("synod network join --dir node --vm {client} --network {}", "5f".repeat(32));
     assert!(!world.run(&format!("{join} --peer 1={old} --peer 2={new}")).stderr.contains("warning"));

@@ -9,18 +9,17 @@ use super::*;
 use crate::cli::{Cli, Command, NodeCommand};
 use crate::sandbox::made_for_test;
 
-const OWNER: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
-
 /// The arguments for node 4 next to `net`, with the replacements in `others`.
 fn args(net: &Path, others: &[(&str, &str)]) -> NodeJoinArgs {
     let dir = |name: &str| net.join(name).display().to_string();
     let (new, like, file) = (dir("node-4"), dir("node-1"), dir("network.json"));
+    let owner = dir("members/member-1.crt");
     let mut values = vec![
         ("--dir", new.as_str()),
         ("--like", &like),
         ("--id", "4"),
         ("--name", "node-4"),
-        ("--owner", OWNER),
+        ("--owner", &owner),
         ("--address", "vn4.example.org:7000"),
         ("--client-address", "127.0.0.1:8104"),
         ("--peer-address", "127.0.0.1:8204"),
@@ -142,6 +141,7 @@ fn invalid_arguments_are_refused_and_leave_no_files() {
         (("--like", "/nowhere"), "node.toml"),
         (("--name", ""), "name"),
         (("--owner", "unknown"), "unknown is not an actor's id"),
+        (("--owner", &*"a".repeat(64)), "no network has confirmed"),
         (("--address", "nowhere"), "an address is"),
         (("--client-address", "nowhere"), "is not a host and a port"),
         (("--add-to", "/nowhere"), "cannot read /nowhere"),
