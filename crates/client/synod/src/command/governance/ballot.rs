@@ -94,7 +94,7 @@ async fn body(
             check_settings(session, &proposal.actions).await?;
             warn_of_vault(&session.client, &signer.constitution, &proposal.actions).await;
             warn_of_shortfalls(session, &proposal.actions).await;
-            warn_of_lost_decryption_keys(session, &signer.constitution, &proposal.actions).await;
+            check_decryption_keys(session, &signer.constitution, &proposal.actions).await?;
             Choice::Accept
         }
         cli::Choice::Reject => Choice::Reject,
@@ -130,30 +130,46 @@ pub async fn warn_of_shortfalls(session: &Session, actions: &[Action]) {
     }
 }
 
-/// Warns before a switch to hybrid keys of each node that has lost its decryption key. Only that node knows it, so the leader cannot refuse.
+/// Tells a proposer if members could not accept these `actions` now: see [`check_decryption_keys`].
 pub async fn warn_of_lost_decryption_keys(session: &Session, constitution: &Constitution, actions: &[Action]) {
-    if !actions.iter().any(|action| matches!(action, Action::SetHybridKeys(_))) {
-        return;
-    }
-    let statuses = session.client.statuses().await;
-    for &node in constitution.nodes.keys() {
-        let status = statuses.iter().find(|(id, _)| *id == node).and_then(|(_, status)| status.as_ref().ok());
-        if let Some(warning) = decryption_key_warning(node, status) {
-            eprintln!("{warning}");
-        }
+    if let Err(failure) = check_decryption_keys(session, constitution, actions).await {
+        eprintln!("warning: {}\nhint: {}", failure.message(), failure.hint());
     }
 }
 
-/// The warning about a `node` with this `status`, which is `None` if it does not respond or the network file lacks it.
-fn decryption_key_warning(node: NodeId, status: Option<&NodeStatus>) -> Option<String> {
-    let (finding, hint) = match status {
-        Some(status) => (lost_decryption_key(status)?, LOST_KEY_HINT),
+/// Refuses a switch to hybrid keys unless each node that stays confirms that it has its decryption key. Only that node knows it, so the
+/// leader cannot refuse.
+async fn check_decryption_keys(
+    session: &Session,
+    constitution: &Constitution,
+    actions: &[Action],
+) -> Result<(), Failure> {
+    if !actions.iter().any(|action| matches!(action, Action::SetHybridKeys(_))) {
+        return Ok(());
+    }
+    let statuses = session.client.statuses().await;
+    let after = constitution.after(actions, synod_client::now());
+    for (&node, entry) in &constitution.nodes {
+        let keeps_its_key = after.nodes.get(&node).is_some_and(|later| later.public_key == entry.public_key);
+        if keeps_its_key && !entry.is_suspended() {
+            let status = statuses.iter().find(|(id, _)| *id == node).and_then(|(_, status)| status.as_ref().ok());
+            check_decryption_key(node, status)?;
+        }
+    }
+    Ok(())
+}
+
+/// `status` is `None` if the `node` does not respond, or the network file lacks it.
+fn check_decryption_key(node: NodeId, status: Option<&NodeStatus>) -> Result<(), Failure> {
+    let (finding, hint) = match status.map(lost_decryption_key) {
+        Some(None) => return Ok(()),
+        Some(Some(loss)) => (loss, LOST_KEY_HINT),
         None => (
             format!("node {node} does not respond, and may have lost its decryption key"),
             "vote while all nodes run, and list them all in the network file",
         ),
     };
-    Some(format!("warning: {finding}; a switch to hybrid keys cannot be undone\nhint: {hint}"))
+    Err(Failure::new(format!("{finding}; a switch to hybrid keys cannot be undone"), hint))
 }
 
 /// Checks that the proposal is open.
@@ -178,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_silent_node_may_have_lost_its_decryption_key() {
-        let warning = decryption_key_warning(NodeId(3), None).unwrap();
-        assert!(warning.starts_with("warning: node 3 does not respond"), "{warning}");
+        let refusal = check_decryption_key(NodeId(3), None).unwrap_err().message();
+        assert!(refusal.starts_with("node 3 does not respond"), "{refusal}");
     }
 }

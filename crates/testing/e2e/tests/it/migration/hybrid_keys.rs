@@ -37,8 +37,11 @@ pub fn switch(sandbox: Sandbox) -> Sandbox {
     let is_told =
         || protection(&sandbox)["missing"][0].as_str()?.starts_with("node 4 has lost its decryption key").then_some(());
     wait_until("the status names the node", is_told);
-    let dry_run = script(&sandbox, &format!("{vote} --dry-run")).succeeded().stderr;
-    assert!(dry_run.contains("warning: node 4 has lost its decryption key"), "{dry_run}");
+    let proposed = script(&sandbox, &format!("{vote} --json")).succeeded();
+    assert!(proposed.stderr.contains("warning: node 4 has lost its decryption key"), "{proposed:?}");
+    let ballot = format!("synod ballot submit {} accept --identity net/members/member-1", proposed.json()["proposal"]);
+    let refused = script(&sandbox, &ballot);
+    assert!(refused.status == 1 && refused.stderr.contains("error: node 4 has lost its decryption key"), "{refused:?}");
     let doctor = sandbox.synod(&["doctor", "--dir", sandbox.nodes[3].dir.to_str().unwrap()]).stdout;
     assert!(doctor.contains("node 4 has lost its decryption key"), "{doctor}");
     let stopped = sandbox.stop();
