@@ -18,7 +18,7 @@ pub enum Admin {
 }
 
 /// What organisations can read of each other's Ethereum data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReadPolicy {
     /// Their own transactions, and what contracts allow.

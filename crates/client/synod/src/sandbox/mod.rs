@@ -8,6 +8,7 @@ mod controls;
 mod create;
 mod development;
 mod exec;
+mod resumed;
 mod show;
 mod supervise;
 
@@ -22,6 +23,7 @@ use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeEntry, Requ
 use synod_console::Abis;
 use synod_daemon::{log, platform};
 use synod_gateway::{Gateway, GatewayError, Origins, Port, Token};
+use synod_governance::Constitution;
 use synod_types::limits::NODES_MAX;
 use synod_worker::AdapterKit;
 
@@ -53,7 +55,8 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
     let founding = founding(&dir, &args, kits)?;
     let abis = load_abis(&args.abis)?;
     let can_run_ethereum = kits.iter().any(|kit| kit.name == synod_evm::NAME);
-    let may_have_added_ethereum = can_run_ethereum && dir.is_made();
+    let is_resumed = dir.is_made();
+    let may_have_added_ethereum = can_run_ethereum && is_resumed;
     // Open the port first, so that an error there leaves no incomplete network.
     let has_ethereum =
         can_run_ethereum && founding.as_ref().map_or_else(|| dir.was_founded_with_ethereum(), Founding::has_ethereum);
@@ -75,7 +78,7 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
 
     let supervisor = Supervisor::start(nodes, &killer);
     let served = tokio::spawn(gateway.serve());
-    let outcome = work(&args, json, &dir, network, urls, &supervisor).await;
+    let outcome = work(&args, json, &dir, is_resumed, network, urls, &supervisor).await;
     served.abort();
     let stopping = output::spinner("stopping the nodes");
     supervisor.stop().await;
@@ -120,15 +123,19 @@ async fn work(
     args: &SandboxArgs,
     json: bool,
     dir: &NetworkDir,
+    is_resumed: bool,
     network: Network,
     mut urls: Urls,
     supervisor: &Supervisor,
 ) -> Result<ExitCode, Failure> {
     let start = async {
         wait_until_ready(network.clone(), dir.path(), supervisor, args.exec.as_ref().map(|_| READY_WITHIN)).await?;
+        if is_resumed && resumed::asks_for_settings(args) {
+            resumed::check(args, &constitution_in_force(dir).await?)?;
+        }
         if let Some(url) = urls.rpc_if_added.take() {
-            match runs_ethereum(dir).await {
-                Ok(is_added) => urls.rpc = is_added.then_some(url),
+            match constitution_in_force(dir).await {
+                Ok(in_force) => urls.rpc = has_ethereum(&in_force).then_some(url),
                 Err(failure) => eprintln!("warning: cannot list the network's adapters: {}", failure.message()),
             }
         }
@@ -151,12 +158,12 @@ async fn work(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Whether the constitution in force has the Ethereum adapter.
-async fn runs_ethereum(dir: &NetworkDir) -> Result<bool, Failure> {
+/// Asks the running nodes.
+async fn constitution_in_force(dir: &NetworkDir) -> Result<Constitution, Failure> {
     // The identity may have been replaced during the start.
     let client = Client::with_options(Network::load(dir.path())?, ClientOptions::default())?;
     let in_force = Governance::new(&client).constitution().await?.view;
-    Ok(has_ethereum(&parse_constitution(&in_force.toml, SAME_VERSION)?))
+    parse_constitution(&in_force.toml, SAME_VERSION)
 }
 
 /// Reads the constitution file of a new network. Writes nothing.
@@ -181,17 +188,7 @@ fn prepare(
     kits: &[AdapterKit],
 ) -> Result<Vec<LocalNode>, Failure> {
     let nodes: Vec<_> = match founding {
-        None if dir.is_made() => {
-            if args.cosigned || args.signed_requests {
-                eprintln!(
-                    "warning: an existing network keeps its settings; members change them with set_cosigning and set_signed_requests"
-                );
-            }
-            if args.policy.is_some() && !args.dev {
-                eprintln!("warning: --policy has no effect on an existing network; members change it with set_adapter");
-            }
-            resumed(dir)?
-        }
+        None if dir.is_made() => resumed(dir)?,
         Some(founding) => {
             dir.check_vacant(&[])?;
             genesis::found(dir, &founding, kits, "synod constitution check FILE checks a constitution")?;

@@ -70,7 +70,7 @@ fn a_migrated_network_continues() {
         synod receipt get 1.3 --out receipt
         synod receipt verify receipt --key 2 --message second
         synod log put --key 9 --message later";
-    let output = synod(work.path(), &["sandbox", "--dir", "deep/new", "--durability", "memory", "--exec", script]);
+    let output = synod(work.path(), &["sandbox", "--dir", "deep/new", "--exec", script]);
     assert!(output.status.success(), "{}", text(&output.stderr));
     let output = synod(&new, &["--json", "ledger", "replay", "node-1"]);
     assert!(output.status.success(), "{}", text(&output.stderr));

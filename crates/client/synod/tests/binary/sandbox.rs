@@ -87,6 +87,16 @@ fn a_stopped_sandbox_resumes() {
     let other = sandbox(&["--nodes", "2", "--dir", dir.path().to_str().unwrap(), "--exec", "true"]).output().unwrap();
     assert_eq!(other.status.code(), Some(1));
     assert!(text(&other.stderr).contains("has 1 nodes, not 2"), "{}", text(&other.stderr));
+
+    let resume = |option: &str| {
+        sandbox(&["--nodes", "1", option, "--exec", "echo started", "--dir"]).arg(dir.path()).output().unwrap()
+    };
+    for option in ["--policy=confidential", "--signed-requests"] {
+        let refused = resume(option);
+        assert!(text(&refused.stderr).contains("differs from the settings"), "{}", text(&refused.stderr));
+        assert!(refused.status.code() == Some(1) && refused.stdout.is_empty());
+    }
+    assert_eq!(text(&resume("--policy=transparent").stdout), "started\n");
 }
 
 #[test]
