@@ -77,6 +77,9 @@ pub fn cannot_run(program: &str, if_missing: &str) -> impl FnOnce(io::Error) -> 
     }
 }
 
+/// The exit status of a command that has done all it can, but cannot confirm the result.
+pub const NOT_CONFIRMED: u8 = 3;
+
 /// The hint for data that this program cannot decode.
 pub const SAME_VERSION: &str = synod_daemon::failure::SAME_VERSION;
 

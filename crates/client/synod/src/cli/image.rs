@@ -41,6 +41,7 @@ pub enum ImageCommand {
     /// Copy the ledger from the disk of a stopped virtual machine to a directory.
     ///
     /// `synod ledger` can verify and show it there. Never start a node from a copy: see Backup in the manual.
+    /// Exit status 3 if the disk seems truncated: the directory then has what could be read.
     Export(ImageExportArgs),
     /// Print the last MiB of the log of a node in a virtual machine.
     ///

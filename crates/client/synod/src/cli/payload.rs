@@ -26,7 +26,7 @@ pub enum PayloadCommand {
     /// Remove a payload from all nodes. Its digest stays in the ledger. The author and each holder may do this.
     ///
     /// Names the holders' nodes that have not confirmed that their file is gone, as list does too. With --json, they are in
-    /// "unconfirmed_nodes", which is absent if no node could ask them.
+    /// "unconfirmed_nodes", which is absent if no node could ask them. In both cases, the exit status is 3.
     Delete(PayloadDeleteArgs),
     /// Remove the files on your node of which you are not a holder, such as those of its former owner.
     ///

@@ -61,6 +61,15 @@ impl Granted {
     /// # Errors
     /// If a share is unusable.
     pub fn find(outline: &Outline, key: &NodeKey, shares: &[PathBuf]) -> Result<Self, Failure> {
+        let (granted, has_unreadable_grants) = Self::search(outline, key, shares)?;
+        if has_unreadable_grants {
+            eprintln!("warning: {UNREADABLE_GRANTS}\nhint: {NO_DECRYPTION_KEY}");
+        }
+        Ok(granted)
+    }
+
+    /// Like [`Self::find`]. Also says whether `key` is of the wrong kind for some grants. Grants name no auditor, so they may be its own.
+    fn search(outline: &Outline, key: &NodeKey, shares: &[PathBuf]) -> Result<(Self, bool), Failure> {
         let shares = shares.iter().map(|file| read_share(file)).collect::<Result<Vec<_>, _>>()?;
         let (mut granted, private) = (Self::default(), PrivateKey::from(key));
         let mut opened = BTreeSet::new();
@@ -68,7 +77,8 @@ impl Granted {
         outline.blocks().try_for_each(|block| -> Result<(), Failure> {
             let Some(recovery) = RecoveryRecord::of_block(block).hint(SAME_VERSION)? else { return Ok(()) };
             let network = block.header.network;
-            has_unreadable_grants |= recovery.keys.is_hybrid() && key.decryption_key().is_none();
+            has_unreadable_grants |=
+                recovery.keys.is_hybrid() && !recovery.grants.is_empty() && key.decryption_key().is_none();
             for grant in &recovery.grants {
                 let keys = open_grant(network, grant, recovery.keys.is_hybrid(), &private).hint(AUDITOR_KEY)?;
                 keys.into_iter().flatten().for_each(|keys| granted.add(keys));
@@ -90,12 +100,7 @@ impl Granted {
             opened.insert(epoch);
             Ok(())
         })?;
-        if has_unreadable_grants {
-            eprintln!(
-                "warning: this key has no decryption key, so it opens no epoch with hybrid keys\nhint: {NO_DECRYPTION_KEY}"
-            );
-        }
-        Ok(granted)
+        Ok((granted, has_unreadable_grants))
     }
 
     /// The keys that the user has for the ledger in `dir`: see [`LedgerKeyArgs`]. Perhaps none.
@@ -209,7 +214,11 @@ fn decrypt(args: &AuditDecryptArgs, kits: &[AdapterKit], json: bool) -> Result<(
     let key = synod_files::p256_key(&args.key).hint(AUDITOR_KEY)?;
     args.shares.iter().try_for_each(|file| read_share(file).map(drop))?;
     let outline = Outline::verify(&args.dir, args.checkpoint.as_deref())?;
-    let mut granted = Granted::find(&outline, &key, &args.shares)?;
+    let (mut granted, has_unreadable_grants) = Granted::search(&outline, &key, &args.shares)?;
+    let has_wanted_epoch = args.epoch.is_some_and(|epoch| granted.of(Epoch(epoch)).is_some());
+    if has_unreadable_grants && !has_wanted_epoch {
+        return Err(unreadable_grants(&granted));
+    }
     let grant = "let members accept a proposal with the action grant_auditor, and copy the ledger again";
     if granted.0.is_empty() {
         return Err(Failure::new("this ledger contains no keys for this auditor", grant));
@@ -245,6 +254,17 @@ fn decrypt(args: &AuditDecryptArgs, kits: &[AdapterKit], json: bool) -> Result<(
     }
     Ok(())
 }
+
+/// The error for a key that opens only the `granted` epochs, and perhaps not all that members have granted to it.
+fn unreadable_grants(granted: &Granted) -> Failure {
+    let mut hint = NO_DECRYPTION_KEY.to_owned();
+    if !granted.0.is_empty() {
+        hint += &format!(". With --epoch, the key opens {}", epochs(granted.0.keys().copied()));
+    }
+    Failure::new(UNREADABLE_GRANTS, hint)
+}
+
+const UNREADABLE_GRANTS: &str = "this key has no decryption key, so it opens no grant under hybrid keys";
 
 /// Names those of the `requested` epochs whose application data is gone.
 fn warn_of_deleted(outline: &Outline, requested: &[Epoch]) {

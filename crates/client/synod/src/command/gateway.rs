@@ -24,11 +24,10 @@ use crate::output;
 /// If the port is in use or the network file is unusable.
 pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     log::redact_panics();
-    let origin = |text: String| {
-        Origins::parse(&text).unwrap_or_else(|why| Origins::One(never_matches("--allow-origin", text, why)))
-    };
-    let host = |text: String| Access::parse_host(&text).unwrap_or_else(|why| never_matches("--allow-host", text, why));
-    let origins = args.allow_origin.map(origin).unwrap_or_default();
+    let origin = |text: &str| Origins::parse(text).map_err(|why| never_matches("--allow-origin", text, why));
+    let origins = args.allow_origin.as_deref().map(origin).transpose()?.unwrap_or_default();
+    let host = |text: &String| Access::parse_host(text).map_err(|why| never_matches("--allow-host", text, why));
+    let hosts = args.allow_host.iter().map(host).collect::<Result<_, _>>()?;
     let rpc_token = args.token_file.as_deref().map(load_token).transpose()?;
     if rpc_token.is_none() && args.users.is_none() && !args.listen.is_loopback() {
         let message =
@@ -38,7 +37,7 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
             "add --token-file FILE for a secret token in the URL, or --users FILE for logins",
         ));
     }
-    let access = Access { origins, hosts: args.allow_host.into_iter().map(host).collect(), token: rpc_token.clone() };
+    let access = Access { origins, hosts, token: rpc_token.clone() };
     if !args.console && !args.abis.files.is_empty() {
         return Err(Failure::new("only the console uses --abi", "add --console"));
     }
@@ -187,10 +186,9 @@ fn urls(gateway: &Gateway, json: bool, hidden: &[Token]) -> String {
     urls.into_iter().filter_map(|(_, what, url)| Some(format!("{what} at {}\n", url?))).collect()
 }
 
-/// Warns of the value of an option, and returns it. It allows nothing, so the gateway can start.
-fn never_matches(option: &str, value: String, why: &str) -> String {
-    eprintln!("warning: {option} {value:?} can never match: {why}");
-    value
+/// The error for the value of an option that would allow nothing.
+fn never_matches(option: &str, value: &str, why: &str) -> Failure {
+    Failure::new(format!("{option} {value:?} can never match: {why}"), "correct the value, or leave the option out")
 }
 
 /// Reads the files of `--abi`.

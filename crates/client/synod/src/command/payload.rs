@@ -16,7 +16,7 @@ use synod_payloads::PAYLOAD_BYTES_MAX;
 use crate::cli::{NetworkArgs, PayloadCommand, PayloadDeleteArgs, PayloadGetArgs, PayloadPutArgs};
 use crate::command::constitution_text::parse_constitution;
 use crate::command::governance::actor_ids;
-use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
+use crate::failure::{Failure, Hint, NOT_CONFIRMED, SAME_VERSION, unreadable};
 use crate::output;
 
 /// Stores, reads, lists or deletes payloads.
@@ -115,18 +115,19 @@ async fn delete(PayloadDeleteArgs { payload: args, yes }: &PayloadDeleteArgs, js
         output::confirm(&format!("Delete payload {} for good?", args.id))?;
     }
     let (details, _) = client.send_json(Request::delete(format!("/app/payloads/{}", args.id))).await?;
-    let erasures = confirm_erasures(&client).await;
-    let shown = Shown::new(details, erasures.as_ref());
-    if shown.unconfirmed_nodes.as_ref().is_some_and(|nodes| !nodes.is_empty()) {
-        eprintln!("warning: not all nodes of the holders have confirmed that their file is gone");
-        eprintln!(
-            "hint: a node removes it when it runs; check with synod payload list, which needs protocol 6 for that"
-        );
-    }
-    if json { output::json(&json!(shown)) } else { output::text(&shown.line()) }
+    let erasures = client.confirm_erasures().await;
+    let shown = Shown::new(details, erasures.as_ref().ok());
+    output::json_or_text(json, &shown, || shown.line())?;
+    let doubt = match erasures {
+        Err(error) => format!("no node could find out whether the files are gone: {error}"),
+        Ok(_) if shown.unconfirmed_nodes.as_ref().is_none_or(Vec::is_empty) => return Ok(()),
+        Ok(_) => "not all nodes of the holders have confirmed that their file is gone".to_owned(),
+    };
+    let hint = "a node removes it when it runs; check with synod payload list, which needs protocol 6 for that";
+    Err(Failure::new(format!("the deletion is committed, but {doubt}"), hint).with_exit(NOT_CONFIRMED))
 }
 
-/// `None` after a warning. The deletions are committed, so the command does not fail.
+/// `None` after a warning. The list then shows each deletion as not confirmed.
 async fn confirm_erasures(client: &Client) -> Option<Erasures> {
     match client.confirm_erasures().await {
         Ok(erasures) => Some(erasures),

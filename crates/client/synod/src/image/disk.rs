@@ -15,7 +15,7 @@ use synod_host::{NodeConfig, copy_ledger, move_ledger};
 use synod_types::chunk::parse_file_name;
 
 use crate::cli::{ImageDiskArgs, ImageExportArgs};
-use crate::failure::{Failure, Hint, already_exists, unreadable, unwritable};
+use crate::failure::{Failure, Hint, NOT_CONFIRMED, already_exists, unreadable, unwritable};
 
 /// Makes the disk of a node's VM. If the disk exists, replaces its settings; the VM may be running.
 ///
@@ -50,7 +50,7 @@ pub fn disk(args: &ImageDiskArgs) -> Result<(), Failure> {
 /// Copies the ledger of a disk to a directory.
 ///
 /// # Errors
-/// If the VM is running, the disk is damaged, or the directory already contains a ledger.
+/// If the VM is running, the disk is damaged, or the directory already contains a ledger. Also after the copy, if the disk is truncated.
 pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     check_stopped(&args.disk)?;
     File::open(&args.disk).map_err(unreadable(&args.disk))?;
@@ -86,10 +86,13 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
     moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))?;
     // A disk does not record its size, but we and the clouds create whole GiB.
     if fs::metadata(&args.disk).is_ok_and(|disk| !disk.len().is_multiple_of(1 << 30)) {
-        eprintln!(
-            "warning: {} seems truncated, so the copy may lack payloads and the last records",
-            args.disk.display()
+        let what =
+            format!("{} seems truncated, so the copy may lack payloads and the last records", args.disk.display());
+        let hint = format!(
+            "export the whole disk to a new directory; if it is lost, synod ledger verify {} shows where this copy ends",
+            out.display()
         );
+        return Err(Failure::new(what, hint).with_exit(NOT_CONFIRMED));
     }
     eprintln!("hint: synod ledger verify {} checks the copy, and shows where it ends", out.display());
     Ok(())
@@ -180,6 +183,18 @@ mod tests {
         copy_ledger(&args.out, &net.path().join("copy"), Settings::read(&args.out).unwrap().node.network).unwrap();
         disk(&args).unwrap();
         assert!(!net.path().join(".disk.draft").exists());
+    }
+
+    #[test]
+    fn the_export_of_a_truncated_disk_fails_and_keeps_its_copy() {
+        let net = made_for_test(1);
+        let args = args(net.path());
+        disk(&args).unwrap();
+        File::options().write(true).open(&args.out).unwrap().set_len((1 << 30) - (1 << 20)).unwrap();
+        let out = net.path().join("copy");
+        let failure = export(&ImageExportArgs { disk: args.out, out: out.clone() }).unwrap_err();
+        assert!(failure.message().contains("seems truncated"), "{failure}");
+        assert!(ledger_files::files(&out).is_ok());
     }
 
     #[test]

@@ -97,8 +97,8 @@ fn from_log(file: &Path) -> Result<Vec<u8>, Failure> {
     let log = serial_log::read(file)?;
     let proposal = vm::proposal_in_log(&log)?;
     if has_ended(&log) {
-        eprintln!("warning: the node has ended since this proposal, and may have lost its key");
-        eprintln!("hint: run synod image doctor {}; use the proposal of the next boot", file.display());
+        let hint = format!("run synod image doctor {}; use the proposal of the next boot", file.display());
+        return Err(Failure::new("the node has ended since its last proposal, and may have lost that key", hint));
     }
     Ok(proposal)
 }

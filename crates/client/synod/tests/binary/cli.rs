@@ -70,6 +70,7 @@ fn failures_have_hints() {
         "--rate does not apply",
         "leave it out",
     );
+    check_failure(&["gateway", "--nodes", "/nowhere", "--allow-host", "*.example"], "can never match", "correct");
     check_failure(&["ledger", "verify", "/nowhere"], "cannot read /nowhere", "node's directory");
     check_failure(&["receipt", "verify", "/nowhere"], "certificate is missing", "--service");
     check_failure(

@@ -45,6 +45,12 @@ fn auditors_read_only_their_epochs() {
     assert!(read.stderr.contains("not granted: epochs 1, 2, 4"), "{}", read.stderr);
     assert_eq!(decrypted(&sandbox, "mallory", &[]).status, 1);
 
+    let whole_key = std::fs::read_to_string(path("eve.key")).unwrap();
+    let (first_block, _) = whole_key.split_once("-----BEGIN SYNOD DECRYPTION KEY").unwrap();
+    std::fs::write(path("cut.key"), first_block).unwrap();
+    let cut = decrypted(&sandbox, "cut", &[]);
+    assert!(cut.status == 1 && cut.stderr.starts_with("error: this key has no decryption key"), "{cut:?}");
+
     // Two of three organisations give her the second epoch, without a vote.
     let shares = [1, 2].map(|member| {
         let (out, key) = (path(&format!("{member}.json")), path(&format!("members/member-{member}.share")));

@@ -119,8 +119,8 @@ fn a_deletion_names_the_nodes_that_have_not_confirmed() {
     assert!(unconfirmed.status == 1 && unconfirmed.stderr.contains("add --yes"), "{unconfirmed:?}");
 
     let paused = PausedProcess::new(last.pid());
-    let deleted = shell(&sandbox, &format!("synod payload delete {shared} --yes --json")).succeeded().json();
-    assert_eq!(deleted["unconfirmed_nodes"], json!([last.id]));
+    let deleted = shell(&sandbox, &format!("synod payload delete {shared} --yes --json"));
+    assert_eq!((deleted.status, &deleted.json()["unconfirmed_nodes"]), (3, &json!([last.id])));
     assert!(!file(running, shared).exists() && file(last, shared).exists() && file(running, own).exists());
     drop(paused);
     wait_until("the other holder confirms", || {
