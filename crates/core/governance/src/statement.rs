@@ -8,7 +8,7 @@
 
 use synod_crypto::sha256;
 use synod_crypto::statement::{SignedStatement, StatementMalformed};
-use synod_types::{ActorId, Decode, DecodeError, Digest, Encode, Time};
+use synod_types::{ActorId, Decode, DecodeError, Digest, Encode, Seqno, Time};
 
 pub use synod_crypto::statement::Unsigned;
 
@@ -41,7 +41,7 @@ record! {
     pub struct ProposalBody {
         /// The proposer.
         pub proposer: ActorId,
-        /// Sixteen random bytes. They allow proposing the same actions again, but submitting each proposal only once.
+        /// A [`pinned_nonce`], or sixteen random bytes. It allows proposing the same actions again, but submitting each proposal only once.
         pub nonce: Blob<16>,
         /// The actions, applied in order, all or none.
         pub actions: List<Action, ACTIONS_MAX>,
@@ -201,6 +201,29 @@ pub fn prepare<B: Body>(
 pub fn proposal_digest(network: &Digest, body: &ProposalBody) -> Digest {
     sha256(&[PROPOSAL_LABEL, &network.0, &payload(body)])
 }
+
+/// The nonce of a proposal whose author has read the constitution as of the transaction `read_at`. The proposal fails if a later
+/// transaction changes a setting that it replaces, also while it waits for its signature. With `None`, only transactions after its
+/// submission count.
+///
+/// The nonce is four marking bytes, the seqno in six bytes, big-endian, and the `random` bytes. So the signature covers the seqno,
+/// and programs that know nothing of it still compute the proposal's digest.
+pub fn pinned_nonce(read_at: Option<Seqno>, random: [u8; 6]) -> Blob<16> {
+    let seqno = read_at.map_or(PINNED_SEQNO_MAX, |seqno| seqno.0.min(PINNED_SEQNO_MAX));
+    Blob::new([&PIN_MARK[..], &seqno.to_be_bytes()[2..], &random[..]].concat()).expect("sixteen bytes")
+}
+
+/// The seqno in a [`pinned_nonce`]; `None` for other nonces.
+pub fn pinned_seqno(nonce: &[u8]) -> Option<Seqno> {
+    let digits = nonce.strip_prefix(&PIN_MARK[..])?.get(..6)?;
+    Some(Seqno(digits.iter().fold(0, |seqno, digit| (seqno << 8) | u64::from(*digit))))
+}
+
+/// One of four billion random nonces begins like this. Its proposal is then refused at worst.
+const PIN_MARK: [u8; 4] = *b"base";
+
+/// The largest seqno that fits into a nonce: nine years of a million transactions a second.
+const PINNED_SEQNO_MAX: u64 = (1 << 48) - 1;
 
 /// The digest of a standing rule.
 pub fn rule_digest(rule: &StandingRule) -> Digest {

@@ -25,6 +25,7 @@ use crate::limits::{ACTIONS_MAX, PUBLIC_KEY_BYTES_MAX, STATE_QUOTA_BYTES};
 use crate::mode::Mode;
 use crate::policy::Policy;
 use crate::proposals::facts::Facts;
+use crate::proposals::replaced_settings::ReplacedSettings;
 use crate::proposals::tally::Tally;
 use crate::protocol::Feature;
 
@@ -58,6 +59,10 @@ pub(crate) const NODES: Map<NodeId, NodeEntry> = Map::from_static("gov.nodes");
 /// The highest slot ever assigned; slots are never reused.
 pub(crate) const NODES_LAST: Map<(), u64> = Map::from_static("gov.nodes_last");
 pub(crate) const ADAPTERS: Map<u8, AdapterEntry> = Map::from_static("gov.adapters");
+/// By the proposal that has replaced them, and the adapter's id.
+pub(crate) const REPLACED_SETTINGS: Map<(ProposalId, u8), ReplacedSettings> = Map::from_static("gov.replaced_settings");
+/// Written whenever a decision removes a setting, so that its version dates the removal. By a digest of the setting's map and key.
+pub(crate) const REMOVED_SETTINGS: Map<Digest, Mark> = Map::from_static("gov.removed_settings");
 pub(crate) const CODE: Map<Vec<u8>, CodeEntry> = Map::from_static("gov.code");
 /// The rules by their issuer and feed.
 pub(crate) const RELEASES: Map<Vec<u8>, ReleaseRule> = Map::from_static("gov.releases");
@@ -336,6 +341,12 @@ impl<'s> Tables<'s> {
     pub fn adapter_name(&self, id: AdapterId) -> Option<Name> {
         let entry = self.0.get(ADAPTERS.name(), &[id.0])?;
         Name::decode(&mut Decoder::new(entry.as_slice())).ok()
+    }
+
+    /// The id of the adapter with this name. Copies no settings.
+    pub(crate) fn adapter_id(&self, name: &Name) -> Option<AdapterId> {
+        let mut names = (0..=u8::MAX).map(AdapterId).map_while(|id| Some((id, self.adapter_name(id)?)));
+        names.find(|(_, known)| known == name).map(|(id, _)| id)
     }
 
     /// Whether the network has an adapter with this name.

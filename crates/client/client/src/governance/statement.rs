@@ -5,10 +5,10 @@ use synod_crypto::statement::Unsigned;
 use synod_crypto::{Algorithm, Certificate};
 use synod_governance::bounded::{Blob, List, Note};
 use synod_governance::document::Document;
-use synod_governance::statement::{Body, prepare, proposal_digest};
+use synod_governance::statement::{Body, pinned_nonce, prepare, proposal_digest};
 use synod_governance::view::{ConstitutionView, ProposalView};
 use synod_governance::{BallotBody, Choice, Constitution, ProposalBody, Role, Statement};
-use synod_types::{ActorId, Digest};
+use synod_types::{ActorId, Digest, Seqno, TxId};
 
 use super::GovernanceError;
 use crate::{Identity, now};
@@ -24,6 +24,8 @@ pub struct Signer {
     pub chain: Vec<Vec<u8>>,
     /// The constitution in force.
     pub constitution: Constitution,
+    /// The transaction that the constitution reflects, if it is known.
+    pub read_at: Option<Seqno>,
 }
 
 impl Signer {
@@ -39,7 +41,8 @@ impl Signer {
             let first = problems.first().map(ToString::to_string).unwrap_or_default();
             not(format!("the constitution cannot be read: {first}"))
         })?;
-        Self::under(network, document.constitution().clone(), certificates)
+        let read_at = view.txid.parse::<TxId>().ok().map(|txid| txid.seqno);
+        Ok(Self { read_at, ..Self::under(network, document.constitution().clone(), certificates)? })
     }
 
     /// Like [`Self::new`], with a parsed constitution.
@@ -62,7 +65,13 @@ impl Signer {
         let place = place.ok_or_else(|| not("there is no certificate to authenticate with".into()))?;
         let chain = certificates[..=place].iter().map(|der| der.to_vec()).collect();
         let actor = constitution.actor_with_key(&keys[place]).unwrap_or(keys[place]);
-        Ok(Self { network, actor, chain, constitution })
+        Ok(Self { network, actor, chain, constitution, read_at: None })
+    }
+
+    /// The nonce for a new proposal. With it, the proposal fails if the settings that it replaces differ from those in
+    /// [`Self::constitution`].
+    pub fn nonce(&self) -> Blob<16> {
+        pinned_nonce(self.read_at, synod_crypto::random_bytes())
     }
 
     /// Whether the actor is a member: participants have no vote.

@@ -32,7 +32,7 @@ impl ActionHandler for ApproveFirmware {
         if self.id.len() != size_of::<FirmwareId>() {
             reasons.push(Reason::FirmwareIdSize { size: self.id.len() });
         }
-        match FIRMWARE.get(context.tables.0, &key(self.platform, &self.id))? {
+        match FIRMWARE.get(context.tables.0, &firmware_key(self.platform, &self.id))? {
             Some(known) if known == *self => reasons.push(Reason::NothingChanges),
             None if context.tables.firmware()?.len() >= FIRMWARE_ENTRIES_MAX => {
                 reasons.push(Reason::TooManyEntries { what: "firmware IDs" });
@@ -43,7 +43,7 @@ impl ActionHandler for ApproveFirmware {
     }
 
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
-        FIRMWARE.put(tx, &key(self.platform, &self.id), self);
+        FIRMWARE.put(tx, &firmware_key(self.platform, &self.id), self);
         Ok(())
     }
 
@@ -54,14 +54,14 @@ impl ActionHandler for ApproveFirmware {
 
 impl ActionHandler for RemoveFirmware {
     fn check(&self, context: &ActionContext<'_>, reasons: &mut Vec<Reason>) -> Read<()> {
-        if !FIRMWARE.has(context.tables.0, &key(self.platform, &self.id)) {
+        if !FIRMWARE.has(context.tables.0, &firmware_key(self.platform, &self.id)) {
             reasons.push(Reason::NoSuchEntry { what: "firmware" });
         }
         Ok(())
     }
 
     fn apply(&self, _kind: ActionKind, _env: &Env, tx: &mut Tx<'_>) -> Read<()> {
-        FIRMWARE.remove(tx, &key(self.platform, &self.id));
+        FIRMWARE.remove(tx, &firmware_key(self.platform, &self.id));
         Ok(())
     }
 
@@ -70,6 +70,6 @@ impl ActionHandler for RemoveFirmware {
     }
 }
 
-fn key(platform: Tee, id: &Measurement) -> (u8, Vec<u8>) {
+pub(crate) fn firmware_key(platform: Tee, id: &Measurement) -> (u8, Vec<u8>) {
     (platform as u8, id.to_vec())
 }

@@ -46,6 +46,7 @@ pub(crate) use bonds::put_bond;
 pub use bonds::{BOND_ADAPTER, SetBond, SettleBond};
 pub(crate) use code::UNNAMED;
 pub use code::{ApproveCode, DenyCode, ForgetCode};
+pub(crate) use firmware::firmware_key;
 pub use firmware::{ApproveFirmware, RemoveFirmware};
 pub use grant_auditor::GrantAuditor;
 pub use link_actor::LinkActor;
@@ -90,6 +91,7 @@ use crate::context::Env;
 use crate::entries::{Proposers, Role, SourceApproval};
 use crate::format::bounded::Name;
 use crate::hybrid_keys::ShareKeyParts;
+use crate::proposals::outdated::note_removal;
 use crate::proposals::standing::Subject;
 use crate::protocol::{self, Feature};
 use crate::tables::{Read, Tables};
@@ -542,6 +544,7 @@ impl Action {
         handler.check(&ActionContext { tables: Tables(tx), env, kind, roster }, &mut reasons)?;
         if reasons.is_empty() {
             handler.apply(kind, env, tx)?;
+            note_removal(self, tx)?;
             roster.follow(&handler.actors(Tables(tx))?, Tables(tx))?;
         }
         Ok(reasons)

@@ -162,6 +162,17 @@ coded! {
         /// The action has no effect.
         #[error("the action changes nothing")]
         NothingChanges => "remove the action",
+        /// The action would undo a decision that its author or its voters have not seen.
+        #[error("the setting that this action replaces has changed since the proposal was written")]
+        SettingsChanged => "make the change again, starting from the settings in force, and submit a new proposal",
+        /// Omitted keys would return to their defaults. Only a node's check before the vote returns this.
+        #[error("the settings of adapter {name:?} omit keys that are in force: {keys}", name = name.as_str())]
+        SettingsIncomplete {
+            /// The adapter.
+            name: Name,
+            /// The first of these keys.
+            keys: String,
+        } => "repeat these keys, or submit the proposal with `synod proposal submit` or a gateway, which add them",
         /// The protocol number only rises.
         #[error("the network already uses protocol {in_force}")]
         ProtocolNotAbove {

@@ -34,7 +34,7 @@ record! {
 
 impl SetReleaseRule {
     /// The key in the table. Names contain no zero byte.
-    fn key(&self) -> Vec<u8> {
+    pub(crate) fn key(&self) -> Vec<u8> {
         [self.issuer.as_str().as_bytes(), &[0], self.feed.as_str().as_bytes()].concat()
     }
 

@@ -25,7 +25,7 @@ record! {
 }
 
 impl SetPolicy {
-    fn key(&self) -> PolicyKey {
+    pub(crate) fn key(&self) -> PolicyKey {
         self.kind.map_or(PolicyKey::Default, PolicyKey::Kind)
     }
 }

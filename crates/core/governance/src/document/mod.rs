@@ -9,6 +9,7 @@ pub(crate) mod fixed;
 mod founding;
 mod parse;
 mod policy;
+pub mod settings;
 mod write;
 
 pub use diff::{Change, build, diff, dry_run};

@@ -120,7 +120,7 @@ tagged! {
         3 => Withdrawn,
         /// It expired.
         4 => Expired,
-        /// Members accepted it, but earlier changes had made it impossible. Nothing took effect.
+        /// Other decisions have made it impossible, or have changed the settings that it started from. Nothing took effect.
         5 => Failed,
         /// The proposer was removed, or has another key now.
         6 => Abandoned,

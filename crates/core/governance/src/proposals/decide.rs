@@ -17,7 +17,9 @@ use crate::format::bounded::List;
 use crate::limits::{EVIDENCE_PER_PROPOSAL_MAX, EXPIRED_PER_TRANSACTION_MAX};
 use crate::policy::{Policy, Verdict};
 use crate::proposals::facts::Facts;
+use crate::proposals::outdated::outdated_settings;
 use crate::proposals::powers::further_policies;
+use crate::proposals::replaced_settings::record_replaced;
 use crate::proposals::succession::{outdated_successions, remove_ballots, with_new_key};
 use crate::proposals::tally::Tally;
 use crate::tables::{
@@ -25,7 +27,8 @@ use crate::tables::{
 };
 
 /// Counts the ballots on an open proposal. The proposal is accepted once all applicable policies accept it, and
-/// rejected once one of them can no longer accept it. Returns whether the proposal was closed.
+/// rejected once one of them can no longer accept it. An [outdated](super::outdated) proposal fails without further ballots.
+/// Returns whether the proposal was closed.
 ///
 /// Uses the policies and members from before the proposal's own actions.
 pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -> Read<bool> {
@@ -37,12 +40,13 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
         close(work, id, proposal, Status::Rejected, (&tally, policies), &[])?;
         return Ok(true);
     }
-    if policies.iter().any(|policy| policy.verdict == Verdict::Open) {
+    let mut reasons = outdated_settings(work.state, proposal)?;
+    if reasons.is_empty() && policies.iter().any(|policy| policy.verdict == Verdict::Open) {
         return Ok(false);
     }
     // The actions were valid at submission, but may have become impossible.
     let mut scratch = Tx::resume(work.state, work.tx.writes().clone());
-    let mut reasons = outdated_keys(work.state, proposal);
+    reasons.extend(outdated_keys(work.state, proposal));
     reasons.extend(outdated_successions(work.state, proposal)?);
     if reasons.is_empty() {
         reasons = apply_actions(&mut scratch, work.env, &proposal.actions)?;
@@ -57,6 +61,7 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
     }
     let changes = actor_changes(&touched, work.tables(), Tables(&scratch))?;
     let successors = with_new_key(&touched, work.tables(), Tables(&scratch))?;
+    record_replaced(&mut scratch, work.tables(), id, &proposal.actions)?;
     work.tx = scratch;
     close(work, id, proposal, Status::Accepted, (&tally, policies), &[])?;
     work.events.extend(changes.events);

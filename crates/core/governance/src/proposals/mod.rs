@@ -3,8 +3,10 @@
 pub mod ballot;
 pub mod decide;
 pub mod facts;
+pub mod outdated;
 pub mod powers;
 pub mod propose;
+pub mod replaced_settings;
 pub mod rules;
 pub mod standing;
 pub mod succession;

@@ -20,6 +20,7 @@ use crate::limits::{
     PROPOSALS_OPEN_PER_ACTOR_MAX, PROPOSALS_OPEN_PER_PARTICIPANT_MAX,
 };
 use crate::proposals::decide::{apply_actions, close_expired, decide, excess_evidence, expire_key};
+use crate::proposals::outdated::outdated_settings;
 use crate::proposals::rules::vote_by_rules;
 use crate::protocol::Feature;
 use crate::refused::Refused;
@@ -42,6 +43,10 @@ pub(crate) fn propose(work: &mut Work<'_>, caller: &Caller, statement: &Statemen
     let draft = Draft { proposer, actions: &body.actions, expires: body.expires, size: statement.len() };
     let expires = admit(work, entry.role, &draft)?;
     let (id, proposal) = open(work, body, entry, expires, statement_digest(statement))?;
+    let reasons = outdated_settings(work.state, &proposal)?;
+    if !reasons.is_empty() {
+        return Err(Refused::Actions { reasons });
+    }
     if vote_by_rules(work, id, &proposal)? {
         decide(work, id, &proposal)?;
     }

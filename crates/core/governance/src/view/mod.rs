@@ -21,6 +21,7 @@ use crate::constitution::Constitution;
 use crate::document::{Change, to_toml};
 use crate::tables::{ProposalId, Read, Tables};
 
+pub use crate::proposals::replaced_settings::SettingsChange;
 pub use bonds::{BondList, BondView, MissingBond, bonds};
 pub use event::{EventFields, EventView, event};
 pub use list::{PROPOSALS_LISTED_MAX, ProposalList, Wanted, Which, proposals};

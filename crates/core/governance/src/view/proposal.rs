@@ -8,7 +8,9 @@ use crate::actions::{Action, ActionKind};
 use crate::entries::{BallotRecord, Count, Decision, PolicyCount, Proposal, Source, Status};
 use crate::proposals::decide::{count, evaluate};
 use crate::proposals::facts::Facts;
+use crate::proposals::outdated::outdated_settings;
 use crate::proposals::powers::{adapter_additions, further_policies};
+use crate::proposals::replaced_settings::{SettingsChange, settings_changes};
 use crate::proposals::succession::successions;
 use crate::proposals::tally::Choice;
 use crate::tables::{ProposalId, Read, Tables};
@@ -76,6 +78,12 @@ pub struct ProposalView {
     pub ballots: Vec<BallotView>,
     /// The decision.
     pub decision: Option<DecisionView>,
+    /// Whether the proposal is open, but a setting that it replaces has changed. Its next ballot then makes it fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_outdated: bool,
+    /// What the accepted proposal has done to the settings of adapters. Nodes keep that for recent decisions, from protocol 8 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<SettingsChange>,
 }
 
 /// One member's ballot.
@@ -175,6 +183,8 @@ pub fn proposal(
         policies,
         ballots,
         decision: decision.map(|decision| DecisionView::new(&decision, as_of)),
+        is_outdated: !outdated_settings(tables.0.state(), &proposal)?.is_empty(),
+        settings: settings_changes(tables, id)?,
     }))
 }
 

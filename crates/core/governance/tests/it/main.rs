@@ -17,6 +17,7 @@ mod joins;
 mod key_renewal;
 mod mode;
 mod model;
+mod outdated;
 mod pause;
 mod platforms;
 mod protocol;

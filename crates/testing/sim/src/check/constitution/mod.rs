@@ -48,6 +48,8 @@ struct OpenProposal {
     counters: BTreeMap<Key, u64>,
     /// The standing rules at the time of the proposal.
     rules: Vec<(Key, Digest)>,
+    /// Whether members have since accepted an action of one of its kinds. It may then fail before its last ballot.
+    is_overtaken: bool,
 }
 
 impl Model {
@@ -94,6 +96,9 @@ impl Model {
         }
         check_able_to_decide(after)?;
         self.forget_former_keys(before, after);
+        for proposal in self.open.values_mut() {
+            proposal.is_overtaken |= proposal.actions.iter().any(|own| accepted.iter().any(|it| overtakes(it, own)));
+        }
         Ok(accepted)
     }
 
@@ -163,6 +168,7 @@ impl Model {
             ballots: BTreeMap::new(),
             counters: BTreeMap::new(),
             rules: self.rules.keys().copied().collect(),
+            is_overtaken: false,
         };
         self.open.insert(id, proposal);
         Ok(())
@@ -180,6 +186,7 @@ impl Model {
             ballots: BTreeMap::new(),
             counters: BTreeMap::new(),
             rules: Vec::new(),
+            is_overtaken: false,
         };
         self.open.insert(id, proposal);
     }
@@ -205,6 +212,7 @@ impl Model {
         };
         let has_expired = proposal.expires.is_some_and(|expires| expires <= time.0);
         let is_allowed = match status {
+            Status::Failed if proposal.is_overtaken => true,
             Status::Accepted | Status::Failed => {
                 let support = proposal.support(tables, |key| self.has_accepting_rule(tables, &proposal, key));
                 is_carried(tables, &proposal.actions, &support) && !has_expired && proposal.proposer_key.is_some()
@@ -286,6 +294,12 @@ impl OpenProposal {
         }
         Ok(())
     }
+}
+
+/// Whether `accepted` may have changed the setting that `proposed` replaces. A new ID of a member changes the rules that name it.
+fn overtakes(accepted: &Action, proposed: &Action) -> bool {
+    let changes_id = matches!(accepted, Action::ResetMember(_) | Action::LinkActor(_));
+    accepted.kind() == proposed.kind() || changes_id
 }
 
 fn raise_counter(counters: &mut BTreeMap<Key, u64>, signer: Signer, counter: u64) -> Checked {

@@ -1,0 +1,169 @@
+//! A proposal fails once a setting that it replaces has changed.
+//!
+//! Many actions replace a whole entry of the tables, such as the settings of an adapter or the list of a platform's chips. If two
+//! proposals start from the same entry, the second would undo the first, although no voter has seen that.
+//!
+//! A proposal starts from the tables that its [nonce names](crate::statement::pinned_nonce), or else from those at its submission.
+//! An action that only withdraws a right, such as `revoke_auditor`, is never outdated: no other decision may hold it up.
+
+use synod_kv::{KeyCodec, Lookup, Map, MapName, State, Tx, ValueCodec};
+use synod_types::Digest;
+
+use crate::actions::reason::{ActionReason, Reason};
+use crate::actions::{Action, SetProtocol, firmware_key};
+use crate::entries::{Proposal, Tee};
+use crate::protocol::Feature;
+use crate::statement::pinned_seqno;
+use crate::tables::{
+    ACTORS, ADAPTERS, AUDITORS, AUTO_VOTES, BLOCK_INTERVAL, BOND_RULE, CHIPS, CODE, CONSEQUENCES, COSIGNING,
+    ELECTION_TIMEOUT, EPOCHS, EXPIRY, FIRMWARE, HYBRID_KEYS, HYBRID_TLS, LEASE, Mark, OPERATOR_KEYS, POLICIES,
+    PROPOSERS, QUORUMS, RELEASES, REMOVED_SETTINGS, RESTART, RETENTION, RULES, Read, SAMPLE_PERCENT, SEGMENT_SIZE,
+    SHARE_KEYS, SHARE_THRESHOLD, SIGNED_REQUESTS, SOURCES, SPECULATION_GAS_MIN, STATE_QUOTA, TEES, TURN, Tables,
+};
+
+/// One reason for each action of an open proposal whose setting has changed since the proposal's start.
+pub(crate) fn outdated_settings(state: &State, proposal: &Proposal) -> Read<Vec<ActionReason>> {
+    let tables = Tables(state);
+    // The proposal that brings the rule follows it too. A leader orders that proposal only if all nodes know the rule.
+    let brings_rule = SetProtocol::requested(&proposal.actions).is_some_and(|it| Feature::PinnedSettings.is_in(it));
+    if !brings_rule && !tables.has(Feature::PinnedSettings)? {
+        return Ok(Vec::new());
+    }
+    let start = pinned_seqno(&proposal.nonce).map_or(proposal.seqno, |pinned| pinned.0.min(proposal.seqno));
+    let mut reasons = Vec::new();
+    for (place, action) in proposal.actions.iter().enumerate() {
+        if only_withdraws(action) {
+            continue;
+        }
+        if Entry::set_by(action, tables)?.is_some_and(|entry| entry.has_changed_after(state, start)) {
+            reasons.push(ActionReason { action: Some(place), reason: Reason::SettingsChanged });
+        }
+    }
+    Ok(reasons)
+}
+
+/// Records that `action` has just removed its entry, if it has. A missing entry has no version that would show the change.
+pub(crate) fn note_removal(action: &Action, tx: &mut Tx<'_>) -> Read<()> {
+    if !Tables(tx).has(Feature::PinnedSettings)? {
+        return Ok(());
+    }
+    if let Some(entry) = Entry::set_by(action, Tables(tx))?
+        && !tx.has(&entry.map, &entry.key)
+    {
+        REMOVED_SETTINGS.put(tx, &entry.digest(), &Mark {});
+    }
+    Ok(())
+}
+
+fn only_withdraws(action: &Action) -> bool {
+    match action {
+        Action::DenyCode(_) | Action::RemoveFirmware(_) | Action::RevokeAuditor(_) | Action::RemoveSource(_) => true,
+        Action::SetReleaseRule(set) => set.value.is_none(),
+        Action::SetAutoVote(set) => set.value.is_none(),
+        Action::SetOperatorKey(set) => set.public_key.is_none(),
+        Action::SetRetention(set) => set.value.is_none(),
+        _ => false,
+    }
+}
+
+/// The place of a setting in the tables.
+struct Entry {
+    map: MapName,
+    key: Vec<u8>,
+}
+
+impl Entry {
+    fn new<K: KeyCodec, V: ValueCodec>(map: &Map<K, V>, key: &K) -> Self {
+        Self { map: map.name().clone(), key: key.key_bytes().to_vec() }
+    }
+
+    /// The entry that `action` replaces or removes as a whole. The match lists all actions, so that a new one must decide.
+    fn set_by(action: &Action, tables: Tables<'_>) -> Read<Option<Self>> {
+        let entry = match action {
+            Action::SetAdapter(set) => {
+                let Some(id) = tables.adapter_id(&set.name) else { return Ok(None) };
+                Self::new(&ADAPTERS, &id.0)
+            }
+            Action::ReplaceMember(replace) | Action::ReplaceParticipant(replace) | Action::ResetMember(replace) => {
+                // The other fields are single values, which stay unless the action names them.
+                if replace.pins.is_none() {
+                    return Ok(None);
+                }
+                Self::new(&ACTORS, &replace.id)
+            }
+            Action::GrantAuditor(grant) => {
+                let Some(key) = grant.certificate.actor_id() else { return Ok(None) };
+                Self::new(&AUDITORS, &Digest(key.0))
+            }
+            Action::RevokeAuditor(revoke) => Self::new(&AUDITORS, &revoke.key),
+            Action::ApproveSource(source) => Self::new(&SOURCES, &source.name.as_str().to_owned()),
+            Action::ApproveSourceWithOptions(source) => Self::new(&SOURCES, &source.entry.name.as_str().to_owned()),
+            Action::RemoveSource(source) => Self::new(&SOURCES, &source.name.as_str().to_owned()),
+            Action::ApproveCode(code) => Self::new(&CODE, &code.measurement.to_vec()),
+            Action::DenyCode(code) => Self::new(&CODE, &code.measurement.to_vec()),
+            Action::ForgetCode(code) => Self::new(&CODE, &code.measurement.to_vec()),
+            Action::ApproveFirmware(firmware) => Self::new(&FIRMWARE, &firmware_key(firmware.platform, &firmware.id)),
+            Action::RemoveFirmware(firmware) => Self::new(&FIRMWARE, &firmware_key(firmware.platform, &firmware.id)),
+            Action::SetReleaseRule(set) => Self::new(&RELEASES, &set.key()),
+            Action::SetTeeRule(set) => Self::new(&TEES, &(Tee::from(set.platform) as u8)),
+            Action::SetAnyTeeRule(set) => Self::new(&TEES, &(set.platform as u8)),
+            Action::SetChips(set) => Self::new(&CHIPS, &(set.platform as u8)),
+            Action::SetPolicy(set) => Self::new(&POLICIES, &set.key()),
+            Action::SetProposers(set) => Self::new(&PROPOSERS, &set.kind),
+            Action::SetAutoVote(set) => Self::new(&AUTO_VOTES, &set.kind),
+            Action::SetShareKey(set) => Self::new(&SHARE_KEYS, &set.id),
+            Action::SetOperatorKey(set) => Self::new(&OPERATOR_KEYS, &set.node),
+            Action::SetBlocks(_) => Self::new(&RULES, &()),
+            Action::SetEpochs(_) => Self::new(&EPOCHS, &()),
+            Action::SetLease(_) => Self::new(&LEASE, &()),
+            Action::SetProposalExpiry(_) => Self::new(&EXPIRY, &()),
+            Action::SetStateQuota(_) => Self::new(&STATE_QUOTA, &()),
+            Action::SetShareThreshold(_) => Self::new(&SHARE_THRESHOLD, &()),
+            Action::SetRestart(_) => Self::new(&RESTART, &()),
+            Action::SetSample(_) => Self::new(&SAMPLE_PERCENT, &()),
+            Action::SetConsequences(_) => Self::new(&CONSEQUENCES, &()),
+            Action::SetElectionTimeout(_) => Self::new(&ELECTION_TIMEOUT, &()),
+            Action::SetQuorums(_) => Self::new(&QUORUMS, &()),
+            Action::SetSpeculation(_) => Self::new(&SPECULATION_GAS_MIN, &()),
+            Action::SetCosigning(_) => Self::new(&COSIGNING, &()),
+            Action::SetSignedRequests(_) => Self::new(&SIGNED_REQUESTS, &()),
+            Action::SetBond(_) => Self::new(&BOND_RULE, &()),
+            Action::SetTurn(_) => Self::new(&TURN, &()),
+            Action::SetHybridKeys(_) => Self::new(&HYBRID_KEYS, &()),
+            Action::SetHybridTls(_) => Self::new(&HYBRID_TLS, &()),
+            Action::SetSegmentSize(_) => Self::new(&SEGMENT_SIZE, &()),
+            Action::SetBlockInterval(_) => Self::new(&BLOCK_INTERVAL, &()),
+            Action::SetRetention(_) => Self::new(&RETENTION, &()),
+            // These replace no setting, or check by themselves what they start from.
+            Action::AddMember(_)
+            | Action::RemoveMember(_)
+            | Action::AddParticipant(_)
+            | Action::RemoveParticipant(_)
+            | Action::LinkActor(_)
+            | Action::RestoreActor(_)
+            | Action::AddNode(_)
+            | Action::RemoveNode(_)
+            | Action::ReplaceNode(_)
+            | Action::SetRole(_)
+            | Action::AcceptLoss(_)
+            | Action::RotateServiceIdentity(_)
+            | Action::BeginEpoch(_)
+            | Action::ResumeNetwork(_)
+            | Action::SetProtocol(_)
+            | Action::SettleBond(_)
+            | Action::SettleBitcoin(_) => return Ok(None),
+        };
+        Ok(Some(entry))
+    }
+
+    fn has_changed_after(&self, state: &State, seqno: u64) -> bool {
+        let written = state.version(&self.map, &self.key);
+        let removed = state.version(REMOVED_SETTINGS.name(), &self.digest().key_bytes());
+        written.max(removed).is_some_and(|changed| changed.0 > seqno)
+    }
+
+    /// Its key in [`REMOVED_SETTINGS`]. The name of a map contains no zero byte.
+    fn digest(&self) -> Digest {
+        synod_crypto::sha256(&[self.map.as_str().as_bytes(), &[0], &self.key])
+    }
+}
