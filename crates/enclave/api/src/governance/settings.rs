@@ -12,13 +12,14 @@ use synod_companion::custody::CustodyQuery;
 use synod_companion::sources::SourcesQuery;
 use synod_companion::{Objection, Query};
 use synod_governance::bounded::Name;
+use synod_governance::document::settings::complete;
 use synod_governance::document::{Change, dry_run};
 use synod_governance::entries::{BondRule, SourceEntry};
-use synod_governance::protocol::Feature;
-use synod_governance::statement::{proposal_digest, proposed};
+use synod_governance::protocol::{self, Feature};
+use synod_governance::statement::{pinned_seqno, proposal_digest, proposed};
 use synod_governance::{
     Action, ActionReason, BOND_ADAPTER, CUSTODY_ADAPTER, Env, ProposalBody, Read, Reason, Refused, SetAdapter, SetBond,
-    Tables,
+    SetProtocol, Tables,
 };
 use synod_jail::{QueryFailed, WorkerHandle, block_on};
 use synod_node::governance_refusal;
@@ -88,6 +89,10 @@ fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Re
     if Tables(&snapshot.state).proposal_by_digest(&digest)?.is_some() {
         return Ok(None);
     }
+    let reasons = incomplete_settings(Tables(&snapshot.state), body)?;
+    if !reasons.is_empty() {
+        return Ok(Some(governance_refusal(&Refused::Actions { reasons })));
+    }
     let Err(reasons) = try_out(service, &snapshot, &body.actions)? else { return Ok(None) };
     // The leader reports governance's own reasons when it orders the request.
     let is_adapters = |reason: &ActionReason| {
@@ -104,6 +109,33 @@ fn refusal_of_proposal(service: &Service, body: &ProposalBody) -> Read<Option<Re
     Ok(reasons.iter().any(is_adapters).then(|| governance_refusal(&Refused::Actions { reasons })))
 }
 
+/// The reasons against settings whose omitted keys would return to their defaults. A pinned nonce says that the author has
+/// started from the settings in force, and so has removed these keys on purpose.
+fn incomplete_settings(tables: Tables<'_>, body: &ProposalBody) -> Read<Vec<ActionReason>> {
+    if !tables.has(Feature::PinnedSettings)? || pinned_seqno(&body.nonce).is_some() {
+        return Ok(Vec::new());
+    }
+    let adapters = tables.adapters()?;
+    for (place, action) in body.actions.iter().enumerate() {
+        let Action::SetAdapter(SetAdapter { name, settings }) = action else { continue };
+        let Some(in_force) = adapters.iter().find(|adapter| adapter.name == *name) else { continue };
+        let reason = match complete(name.as_str(), Some(&in_force.settings[..]), settings) {
+            Ok(completed) if completed.kept.is_empty() => continue,
+            Ok(mut completed) => {
+                completed.kept.truncate(OMITTED_KEYS_MAX);
+                let keys = completed.kept.join(", ").escape_debug().to_string();
+                Reason::SettingsIncomplete { name: name.clone(), keys }
+            }
+            Err(_) => Reason::SettingsChanged,
+        };
+        return Ok(vec![ActionReason { action: Some(place), reason }]);
+    }
+    Ok(Vec::new())
+}
+
+/// The most omitted keys that a refusal names: a line or two.
+const OMITTED_KEYS_MAX: usize = 10;
+
 /// The adapters' reasons against the settings, the rules for bonds, the settlements and the sources in these actions.
 fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Vec<ActionReason>> {
     let worker = &service.committed.worker;
@@ -116,7 +148,11 @@ fn refused(service: &Service, tables: Tables<'_>, actions: &[Action]) -> Read<Ve
     }
     for (place, action) in actions.iter().enumerate() {
         let reason = match action {
-            Action::SetAdapter(action) => reason_against_settings(service, action, protocol),
+            Action::SetAdapter(action) => {
+                // Adapters get their settings after the decision, and so under a protocol that an earlier action has raised.
+                let raised = SetProtocol::requested(&actions[..place]).unwrap_or(protocol);
+                reason_against_settings(service, action, protocol::highest(protocol, raised))
+            }
             Action::SetBond(SetBond { value }) => reason_against_bond_rule(worker, value, tables)?,
             Action::SettleBitcoin(order)
                 if Feature::BitcoinRevision2.is_in(protocol) && worker.find(CUSTODY_ADAPTER).is_some() =>

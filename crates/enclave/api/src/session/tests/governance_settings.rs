@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 use synod_governance::bounded::{Name, TextBlob};
-use synod_governance::{Action, SetAdapter};
+use synod_governance::protocol::PROTOCOL_8;
+use synod_governance::{Action, SetAdapter, SetProtocol};
 use synod_node::{Query, QueryAnswer, Role, Status};
 use synod_types::{NodeId, TxId, View};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -52,6 +53,19 @@ async fn proposals_with_invalid_settings_are_refused_with_all_reasons() {
         .ask(0, "POST", "/gov/dry-run", "", json!({"actions": [written("shut")]}).to_string().as_bytes())
         .await;
     assert!(status == 200 && answer.contains(r#"adapter \"box\""#), "{answer}");
+}
+
+#[tokio::test]
+async fn settings_that_silently_omit_a_key_are_refused() {
+    let mut parliament = Parliament::new();
+    let protocol = Action::SetProtocol(SetProtocol { number: PROTOCOL_8 });
+    let id = parliament.propose(0, vec![protocol, set("box", r#"{"size": 1, "locked": true}"#)]);
+    parliament.accept(0, id);
+    parliament.accept(1, id);
+    let proposal = bytes(&parliament.proposal(0, vec![set("box", r#"{"size": 2}"#)], ""));
+    let (status, answer) = refused(&parliament, "/gov/requests", &proposal).await;
+    assert_eq!((status, reasons(&answer)), (422, vec![(Some(0), "SettingsIncomplete")]), "{answer}");
+    assert!(answer["error"]["reasons"][0]["message"].as_str().unwrap().ends_with("in force: locked"), "{answer}");
 }
 
 #[tokio::test]
