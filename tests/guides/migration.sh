@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A network of block format 1 continues as a new one, and a network of protocol 5 raises its protocol number.
+# A network of block format 1 continues as a new one, and a network of protocol 5 gets the new defaults.
 # shellcheck source=reader.bash
 source "$(dirname "$0")/reader.bash"
 
@@ -21,7 +21,7 @@ member = [{ name = "north", certificate_file = "north.crt" }]
 TOML
 start_sandbox --constitution constitution.toml --identity north
 eventually prints '^protocol 5 is in force; .* members can raise it' synod node status
-block operate/upgrade 'set_protocol' >protocol.toml
-synod proposal submit protocol.toml --identity north
+follow operate/upgrade 'proposal defaults'
 accept 1 north
-eventually prints '^protocol 7 is in force' synod node status
+eventually prints '^protocol 8 is in force' synod node status
+prints 'nothing to propose' synod proposal defaults --identity north

@@ -3,14 +3,17 @@
 //! Members decide by these texts, and proposers control parts of them. So different actions always have different texts, and no
 //! text of a proposer can imitate another line.
 //!
-//! [`pasted_keys`] keeps private keys out of requests and messages, for the command line and the gateway.
+//! [`pasted_keys`] keeps private keys out of requests and messages, and [`completion`] adds omitted keys to actions. Both serve the
+//! command line and the gateway.
 
 mod access_warnings;
 pub mod action;
+pub mod completion;
 pub mod council;
 pub mod events;
 pub mod evidence;
 pub mod margins;
+mod names;
 pub mod pasted_keys;
 mod printable;
 pub mod proposal;

@@ -8,10 +8,11 @@ use synod_client::governance::ServerEvent;
 use synod_client::now;
 use synod_governance::entries::{Count, PolicyCount};
 use synod_governance::view::{ProposalView, Summary};
-use synod_governance::{Choice, Constitution, Members, Policy, ProposalBody, Verdict};
+use synod_governance::{Choice, Constitution, Members, Policy, ProposalBody, Reason, Verdict};
 use synod_types::TxId;
 
-use crate::{council, events, evidence, succession};
+pub use crate::names::with_names;
+use crate::{council, events, evidence, settings_diff, succession};
 
 /// The heading of a list.
 pub const LIST_HEAD: &str = "   id  status     votes                  you        proposer\n";
@@ -92,12 +93,6 @@ pub fn policy_in_words(policy: &Policy, members: u64, constitution: &Constitutio
     }
 }
 
-/// Replaces the ids of actors by their names.
-pub fn with_names(text: &str, constitution: &Constitution) -> String {
-    let names = constitution.names().into_iter();
-    names.fold(text.to_owned(), |text, (id, name)| text.replace(&id.to_hex(), &format!("{name:?}")))
-}
-
 /// The complete text of a proposal. `body` was checked against the digest; `None` for closed proposals.
 pub fn proposal(view: &ProposalView, body: Option<&ProposalBody>, constitution: &Constitution) -> String {
     let mut text = what(&view.summary, body.map(|body| (body, constitution)));
@@ -105,7 +100,16 @@ pub fn proposal(view: &ProposalView, body: Option<&ProposalBody>, constitution: 
         let _ = writeln!(text, "{name:<10} {value}");
     };
     let Count { members, accepting, rejecting } = view.summary.votes;
+    for change in &view.settings {
+        field(&mut text, "changed", &format!("adapter {:?}", change.adapter.as_str()));
+        for line in settings_diff::decided(constitution, change) {
+            field(&mut text, "", &format!("  {line}"));
+        }
+    }
     field(&mut text, "status", &status(&view.summary, now().0));
+    if view.is_outdated {
+        field(&mut text, "outdated", OUTDATED);
+    }
     field(&mut text, "votes", &format!("{accepting} for, {rejecting} against, of {members} members"));
     let policies = view.decision.as_ref().map_or(&view.policies, |decision| &decision.policies);
     policies.iter().for_each(|policy| field(&mut text, "policy", &with_names(&self::policy(policy), constitution)));
@@ -118,9 +122,18 @@ pub fn proposal(view: &ProposalView, body: Option<&ProposalBody>, constitution: 
     if let Some(decision) = &view.decision {
         let txid = decision.txid.as_deref().unwrap_or("?");
         field(&mut text, "decision", &format!("{} at {txid}", decision.status.to_lowercase()));
-        decision.reasons.iter().for_each(|reason| field(&mut text, "reason", reason));
+        decision.reasons.iter().for_each(|reason| field(&mut text, "reason", &reason_in_words(reason)));
     }
     text
+}
+
+/// What an [outdated](ProposalView::is_outdated) proposal means for its voters.
+pub const OUTDATED: &str = "a setting that it replaces has changed since, so the next ballot makes it fail";
+
+/// The stored reason of a failed proposal, which is a code and the place of an action. Explains the code of an outdated proposal.
+pub fn reason_in_words(stored: &str) -> String {
+    let outdated = Reason::SettingsChanged;
+    if stored.starts_with(outdated.code()) { format!("{stored}: {outdated}") } else { stored.to_owned() }
 }
 
 /// The actions and the proposer of a proposal. With `body`, which was checked, the actions are complete.

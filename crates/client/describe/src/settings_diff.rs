@@ -2,21 +2,77 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use synod_governance::view::SettingsChange;
 use synod_governance::{Action, Constitution};
+use synod_types::ActorId;
 
 use crate::access_warnings::warnings;
+use crate::names::with_names;
 use crate::printable::{CHARS_MAX, printable};
 
 /// One line for each added, removed or changed entry between the current settings of adapter `name` and `settings`,
 /// such as `+ instances[1].chain_id = 4242`. `None` if one of the documents is not JSON. `actions` are those of the whole proposal,
 /// which may admit an actor that the settings name.
 pub fn changes(constitution: &Constitution, actions: &[Action], name: &str, settings: &[u8]) -> Option<Vec<String>> {
-    let before = match constitution.adapters.iter().find(|adapter| adapter.name.as_str() == name) {
-        Some(adapter) => serde_json::from_slice(&adapter.settings).ok()?,
-        None => json!({}),
-    };
-    let after = serde_json::from_slice(settings).ok()?;
+    let in_force = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == name);
+    between(constitution, actions, name, in_force.map_or(&[], |adapter| &adapter.settings[..]), settings)
+}
+
+/// Like [`changes`], for what an accepted proposal has changed. Settings that are not JSON are shown whole.
+pub fn decided(constitution: &Constitution, change: &SettingsChange) -> Vec<String> {
+    let whole = |sign: &str, settings: &[u8]| printable(&format!("{sign} {:?}", String::from_utf8_lossy(settings)));
+    between(constitution, &[], change.adapter.as_str(), &change.before, &change.after)
+        .unwrap_or_else(|| vec![whole("-", &change.before), whole("+", &change.after)])
+}
+
+/// One line for each entry of `settings`, such as `policy = "confidential"`, with the names of actors.
+pub fn entries(constitution: &Constitution, settings: &[u8]) -> Vec<String> {
+    let mut lines = Vec::new();
+    match serde_json::from_slice(settings) {
+        Ok(Value::Object(table)) => list("", &table, &mut lines),
+        _ => lines.extend(String::from_utf8_lossy(settings).lines().map(str::to_owned)),
+    }
+    if lines.len() > ENTRIES_MAX {
+        let more = lines.len() - ENTRIES_MAX;
+        lines.truncate(ENTRIES_MAX);
+        lines.push(format!("and {more} more entries: see synod constitution show --adapter"));
+    }
+    lines.iter().map(|line| printable(&with_names(line, constitution))).collect()
+}
+
+/// Lists the plain values of a table before its tables and lists, so that a long list hides no switch.
+fn list(prefix: &str, table: &Map<String, Value>, lines: &mut Vec<String>) {
+    let (nested, plain): (Vec<_>, Vec<_>) = table.iter().partition(|(_, value)| value.is_object() || value.is_array());
+    for (key, value) in plain.into_iter().chain(nested) {
+        list_value(&format!("{prefix}{key}"), value, lines);
+    }
+}
+
+fn list_value(path: &str, value: &Value, lines: &mut Vec<String>) {
+    match value {
+        // The accounts of block 0 never change, and may be thousands.
+        Value::Object(accounts) if path.ends_with("].alloc") => {
+            lines.push(format!("{path}: {} accounts", accounts.len()));
+        }
+        Value::Object(table) if !table.is_empty() => list(&format!("{path}."), table, lines),
+        Value::Array(items) if !items.is_empty() => {
+            for (place, item) in items.iter().enumerate() {
+                list_value(&format!("{path}[{place}]"), item, lines);
+            }
+        }
+        // Its name will be in quotes.
+        Value::String(id) if ActorId::from_hex(id).is_some() => lines.push(format!("{path} = {id}")),
+        _ => lines.push(format!("{path} = {value}")),
+    }
+}
+
+/// The most entries that a page shows of one adapter's settings: those of some dozen instances.
+const ENTRIES_MAX: usize = 500;
+
+fn between(constitution: &Constitution, actions: &[Action], name: &str, old: &[u8], new: &[u8]) -> Option<Vec<String>> {
+    let before = if old.is_empty() { json!({}) } else { serde_json::from_slice(old).ok()? };
+    let after = serde_json::from_slice(new).ok()?;
     let mut lines = Vec::new();
     compare("", Some(&before), Some(&after), &mut lines);
     let is_complete = lines.len() <= LINES_MAX && lines.iter().all(|line| line.chars().count() < CHARS_MAX);
@@ -103,6 +159,15 @@ mod tests {
         ];
         assert_eq!(changed(&before, &after).unwrap(), expected);
         assert_eq!(changed(&before, &before).unwrap(), [""; 0]);
+    }
+
+    #[test]
+    fn entries_begin_with_the_plain_values() {
+        let settings = json!({"auditors": [], "instances": [{"alloc": {"a": 1}, "name": "main"}], "policy": "open"});
+        let lines = entries(&Constitution::named(Name::new("net").unwrap()), settings.to_string().as_bytes());
+        let expected =
+            ["policy = \"open\"", "auditors = []", "instances[0].name = \"main\"", "instances[0].alloc: 1 accounts"];
+        assert_eq!(lines, expected);
     }
 
     #[test]

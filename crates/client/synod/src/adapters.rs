@@ -3,6 +3,7 @@
 use synod_companion::CompanionKit;
 use synod_governance::Constitution;
 use synod_governance::bounded::TextBlob;
+use synod_governance::document::settings;
 use synod_governance::entries::AdapterEntry;
 use synod_governance::protocol;
 use synod_worker::{AdapterKit, SetupError};
@@ -32,6 +33,10 @@ pub fn companions() -> Vec<CompanionKit> {
 /// # Errors
 /// If their meaning is not clear.
 pub fn normalize(adapter: &mut AdapterEntry, in_force: &[AdapterEntry], protocol: u32) -> Result<(), SetupError> {
+    // They may be a copy from another network, which names its base.
+    if let Ok(completed) = settings::complete(adapter.name.as_str(), None, &adapter.settings) {
+        adapter.settings = TextBlob::new(completed.settings).expect("they have not grown");
+    }
     let with_defaults = match adapter.name.as_str() {
         synod_log::NAME => synod_log::with_defaults(&adapter.settings, protocol),
         synod_payloads::NAME => synod_payloads::with_defaults(&adapter.settings, protocol),

@@ -4,15 +4,20 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use synod_client::governance::{GovernanceError, Signer, check_proposal, finish, statement};
+use synod_crypto::Algorithm;
 use synod_crypto::statement::{SignedStatement, Unsigned};
-use synod_crypto::{Algorithm, random_bytes};
+use synod_describe::completion::complete;
 use synod_describe::pasted_keys::{check_actions, check_rule, redact};
 use synod_governance::bounded::{Blob, List, Note, TextBlob};
 use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
-use synod_governance::statement::{Body, proposal_digest};
+use synod_governance::protocol::Feature;
+use synod_governance::statement::{Body, pinned_nonce, proposal_digest};
 use synod_governance::view::{ProposalView, RequestResult};
-use synod_governance::{Action, BallotBody, ProposalBody, Request, RuleBody, RuleRemovalBody, WithdrawalBody};
+use synod_governance::{
+    Action, BallotBody, Constitution, ProposalBody, Request, RuleBody, RuleRemovalBody, WithdrawalBody,
+};
 use synod_types::Encode as _;
 
 use super::governance::Choice;
@@ -128,7 +133,13 @@ async fn propose(cx: Context<'_>, write: Write, Json(new): Json<NewProposal>) ->
     let signer = own_signer(cx).await?;
     let mut body = checked_proposal(cx, new, &signer).await?;
     if let Some(id) = write.request_id {
-        body.nonce = Blob::new(id.derive("proposal")[..16].to_vec()).expect("sixteen bytes");
+        let derived = id.derive("proposal");
+        // A later attempt reads a later constitution, so this nonce names no transaction.
+        body.nonce = if Feature::PinnedSettings.is_in(signer.constitution.protocol_number()) {
+            pinned_nonce(None, derived[..6].try_into().expect("six bytes"))
+        } else {
+            Blob::new(derived[..16].to_vec()).expect("sixteen bytes")
+        };
     }
     let request = Request::Propose(signer.sign(&body, &cx.state.client.identity())?);
     match cx.governance().submit(&request).await {
@@ -265,7 +276,7 @@ fn signer_with(pem: &str, own: Signer) -> Result<Signer, ApiError> {
             "use a gateway of your own organisation, and send the leaf certificate first, followed by its issuers";
         return Err(ApiError::new(403, "SignerIsNotCaller", "the certificates are not of the gateway's actor", hint));
     }
-    Ok(signer)
+    Ok(Signer { read_at: own.read_at, ..signer })
 }
 
 /// The proposal, unless it may have a private key in place of an actor or an account.
@@ -276,44 +287,41 @@ async fn checked_proposal(cx: Context<'_>, new: NewProposal, signer: &Signer) ->
 }
 
 fn proposal(new: NewProposal, signer: &Signer) -> Result<ProposalBody, ApiError> {
-    let read = |(place, fields): (usize, Object)| {
-        action(fields, signer).map_err(|reason| refused(format!("action {place}: {reason}")))
-    };
-    let actions = new.actions.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
+    let mut actions = Vec::new();
+    for (place, fields) in new.actions.into_iter().enumerate() {
+        let action = action(&fields.into(), &actions, &signer.constitution);
+        actions.push(action.map_err(|reason| refused(format!("action {place}: {reason}")))?);
+    }
     Ok(ProposalBody {
         proposer: signer.actor,
-        nonce: Blob::new(random_bytes::<16>().to_vec()).expect("sixteen bytes"),
+        nonce: signer.nonce(),
         actions: List::new(actions).map_err(|error| refused(format!("too many actions: {error}")))?,
         expires: new.expires,
         note: Note::new(new.note).map_err(|error| refused(format!("the note is invalid: {error}")))?,
     })
 }
 
-/// The action in the form that the network's protocol has for it.
-fn action(fields: Object, signer: &Signer) -> Result<Action, String> {
-    let protocol = signer.constitution.protocol_number();
-    let mut action =
-        serde_json::from_value::<Action>(fields.into()).map_err(|error| error.to_string())?.for_protocol(protocol);
-    if let Action::SetAdapter(adapter) = &mut action
-        && adapter.name.as_str() == synod_evm::NAME
-    {
-        let in_force = signer.constitution.adapters.iter().find(|old| old.name == adapter.name);
-        let mut normalized =
-            synod_evm::normalize_settings(in_force.map_or(&[], |old| &old.settings[..]), &adapter.settings)?;
-        normalized.add_defaults(protocol);
-        adapter.settings = TextBlob::new(normalized.settings).map_err(|error| error.to_string())?;
-    }
-    if let Action::SetAdapter(adapter) = &mut action
-        && adapter.name.as_str() == synod_payloads::NAME
-        && let Some(settings) = synod_payloads::with_defaults(&adapter.settings, protocol)
-    {
-        adapter.settings = TextBlob::new(settings.into_bytes()).map_err(|error| error.to_string())?;
-    }
-    if let Action::SetAdapter(adapter) = &mut action
-        && adapter.name.as_str() == synod_log::NAME
-        && let Some(settings) = synod_log::with_defaults(&adapter.settings, protocol)
-    {
-        adapter.settings = TextBlob::new(settings.into_bytes()).map_err(|error| error.to_string())?;
+/// The action in the form that the network's protocol has for it, with its omitted keys. It follows the `earlier` ones.
+fn action(written: &Value, earlier: &[Action], constitution: &Constitution) -> Result<Action, String> {
+    let protocol = constitution.protocol_number();
+    let mut action = Action::deserialize(written).map_err(|error| error.to_string())?;
+    complete(&mut action, written, earlier, constitution)?;
+    let Action::SetAdapter(adapter) = &mut action else { return Ok(action.for_protocol(protocol)) };
+    let in_force = constitution.adapters.iter().find(|old| old.name == adapter.name);
+    // Only a new adapter gets defaults. In an existing one, a missing key has a meaning, which must stay.
+    let settings = match (adapter.name.as_str(), in_force) {
+        (synod_evm::NAME, Some(old)) => Some(synod_evm::normalize_settings(&old.settings, &adapter.settings)?.settings),
+        (synod_evm::NAME, None) => {
+            let mut normalized = synod_evm::normalize_settings(&[], &adapter.settings)?;
+            normalized.add_defaults(protocol);
+            Some(normalized.settings)
+        }
+        (synod_payloads::NAME, None) => synod_payloads::with_defaults(&adapter.settings, protocol).map(Vec::from),
+        (synod_log::NAME, None) => synod_log::with_defaults(&adapter.settings, protocol).map(Vec::from),
+        _ => None,
+    };
+    if let Some(settings) = settings {
+        adapter.settings = TextBlob::new(settings).map_err(|error| error.to_string())?;
     }
     Ok(action)
 }

@@ -40,7 +40,8 @@ pub struct ConstitutionShowArgs {
     /// The identity.
     #[command(flatten)]
     pub network: NetworkArgs,
-    /// Print only the settings of this adapter, such as `evm`: the document that the action set_adapter replaces.
+    /// Print only the settings of this adapter, such as `evm`: the document that the action set_adapter replaces. Its key
+    /// _based_on names these settings, so that a proposal from an outdated copy is refused.
     #[arg(long, value_name = "NAME")]
     pub adapter: Option<String>,
 }
@@ -76,6 +77,13 @@ pub enum ProposalCommand {
     /// Writes two files: OUT with the bytes to sign, and a file with the same name ending in .json with the statement.
     #[command(after_help = HSM)]
     Prepare(ProposalPrepareArgs),
+    /// Print one proposal that gives an existing network the defaults of a new one. Changes nothing.
+    ///
+    /// Run it as a member, once all nodes run this release. The proposal raises the protocol, and leaves alone what members have
+    /// chosen. Comments explain each action, and what remains to do, such as the share keys that organisations must register.
+    ///
+    /// With --json: {"toml", "actions", "remaining"}. Without actions, there is nothing to submit.
+    Defaults(ProposalDefaultsArgs),
     /// List open proposals, oldest first.
     ///
     /// With --json: {"network", "txid", "time", "proposals": [{"id", "digest", "status", "proposer", "proposer_name",
@@ -127,6 +135,14 @@ pub struct ProposalPrepareArgs {
     /// The signer and the output file.
     #[command(flatten)]
     pub out: PrepareArgs,
+}
+
+/// The options of `synod proposal defaults`.
+#[derive(Debug, Args)]
+pub struct ProposalDefaultsArgs {
+    /// The identity.
+    #[command(flatten)]
+    pub network: NetworkArgs,
 }
 
 /// The expiry and the note of a proposal.
@@ -193,7 +209,8 @@ pub enum BallotCommand {
     ///
     /// Shows the proposal on standard error, computes its digest, and signs a ballot with the network, the digest and
     /// the choice. On a terminal, asks for confirmation first. Prints `proposal ID STATUS at TXID`; with --json
-    /// {"proposal", "status", "txid"}.
+    /// {"proposal", "status", "txid"}. Exits with status 1 if the proposal fails, for example because another one has changed the
+    /// same setting.
     Submit(BallotSubmitArgs),
     /// Write the data to sign, for a key in an HSM.
     ///

@@ -66,8 +66,8 @@ Other actions, with their keys:
   set_restart          value: \"automatic\", or \"vote\" to pause after a stop of all nodes
   resume_network       after, root: as `synod node status` prints them
   set_blocks, set_epochs: value
-  set_adapter          name, and settings or settings_file: the whole document;
-                       `synod constitution show --adapter NAME` prints the one in force.
+  set_adapter          name, and settings or settings_file: the keys to change; null removes a key.
+                       `synod constitution show --adapter NAME` prints those in force.
                        A new name adds that adapter, under the policy of approve_code too
   grant_auditor        name, certificate, part: \"application\", \"administration\" or \"both\"
   revoke_auditor       key: the id that `synod identity show` prints of the auditor's certificate
@@ -78,7 +78,8 @@ Other actions, with their keys:
   set_release_rule     issuer, feed, value: { svn_min }
   rotate_service_identity, begin_epoch
 
-Actor ids (id, owner, actors, required, proposer_is) can be replaced by names.";
+Actor ids (id, owner, actors, required, proposer_is) can be replaced by names. If an action changes an adapter, a source,
+an auditor's grant or a table, each key that it omits keeps its value.";
 
 /// How to sign with an HSM.
 pub(super) const HSM: &str = "\

@@ -105,7 +105,7 @@ fn an_older_network_needs_protocol_7_and_a_vote() {
     sandbox.decide("action = 'set_protocol'\nnumber = 7");
     check_refused();
     sandbox.decide(deletions);
-    sandbox.decide("action = 'set_adapter'\nname = 'payloads'\nsettings = '{\"quota_mib\": 1024}'");
+    sandbox.decide("action = 'set_adapter'\nname = 'payloads'\nsettings = '{\"expiry\": true}'");
     for command in ["log delete --key 7", put] {
         wait_until("the new settings are in force", || (run(command).status == 0).then_some(()));
     }

@@ -129,5 +129,5 @@ fn adopt_revision_3(sandbox: &Sandbox) {
         nodes.iter().all(|node| node["protocol"]["in_force"] == 6).then_some(())
     });
     decide(&sandbox.dir, &proposal);
-    wait_until("revision 3 is in force", || (in_force() == settings).then_some(()));
+    wait_until("revision 3 is in force", || (in_force()["revision"] == 3).then_some(()));
 }

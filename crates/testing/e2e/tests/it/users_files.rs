@@ -14,7 +14,7 @@ fn files_from_windows_give_the_same_result() {
     run(
         &sandbox,
         r#"synod identity new --name Guest --out guest
-synod constitution show --adapter evm > evm.json
+synod constitution show --adapter evm | sed 's/"cap_gas": true/"cap_gas": false/' > evm.json
 printf '[[action]]\naction = "add_participant"\nname = "Guest"\ncertificate_file = "guest.crt"\n' > proposal.toml
 printf '[[action]]\naction = "set_adapter"\nname = "evm"\nsettings_file = "evm.json"\n' >> proposal.toml
 synod constitution show > constitution.toml

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use synod_client::Client;
 use synod_client::governance::Governance;
 use synod_evm::geth::Integer;
+use synod_governance::document::settings::mark_base;
 
 use super::authority::Engine;
 use super::old_chain::OldChain;
@@ -15,7 +16,7 @@ use crate::failure::{Failure, Hint};
 pub const REVISE_TO_2: &str = r#"members set "revision": 2 in the settings of the adapter evm, which needs protocol 5"#;
 pub const REVISE_TO_3: &str = r#"members set "revision": 3 in the settings of the adapter evm, which needs protocol 6"#;
 
-/// The settings that members have decided last.
+/// The settings that members have decided last. They name their base, so that a proposal from them cannot undo a later decision.
 pub struct Settings(pub Value);
 
 impl Settings {
@@ -24,7 +25,8 @@ impl Settings {
         let toml = Governance::new(client).agreed_constitution().await?.view.toml;
         let constitution = parse_constitution(&toml, "check the versions of the nodes")?;
         let evm = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == synod_evm::NAME);
-        Ok(Self(evm.and_then(|evm| serde_json::from_slice(&evm.settings).ok()).unwrap_or_default()))
+        let text = evm.map(|evm| mark_base(&String::from_utf8_lossy(&evm.settings), &evm.settings));
+        Ok(Self(text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()))
     }
 
     /// These settings without the instance `name`.

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use synod_client::governance::AgreedConstitution;
 use synod_client::now;
 use synod_describe::{council, settings_diff};
+use synod_governance::document::settings::mark_base;
 use synod_governance::document::{Change, diff};
 use synod_governance::renewal::{Expiring, expiring};
 use synod_governance::{Constitution, Role};
@@ -112,7 +113,7 @@ fn differences(changes: &[Change], expected: &Constitution, in_force: &Constitut
     if text.is_empty() { "no differences\n".into() } else { text }
 }
 
-/// The settings of one adapter. JSON is formatted with one entry per line, for editors.
+/// The settings of one adapter. JSON is formatted with one entry per line, for editors, and names its base.
 fn settings(toml: &str, name: &str) -> Result<String, Failure> {
     let adapters = parse(toml)?.adapters;
     let Some(adapter) = adapters.iter().find(|adapter| adapter.name.as_str() == name) else {
@@ -122,7 +123,8 @@ fn settings(toml: &str, name: &str) -> Result<String, Failure> {
     };
     let text = String::from_utf8_lossy(&adapter.settings);
     let json = serde_json::from_str::<Value>(&text).ok().filter(is_exact);
-    Ok(json.map_or_else(|| text.into_owned(), |value| format!("{value:#}")) + "\n")
+    let text = json.map_or_else(|| text.into_owned(), |value| format!("{value:#}"));
+    Ok(mark_base(&text, &adapter.settings) + "\n")
 }
 
 /// Whether the parser has rounded no number, such as a balance above 2^64. Members edit the output and propose it.

@@ -1,16 +1,17 @@
 //! TOML files with proposals and standing rules.
 //!
 //! They have the serde form of the governance crate, with two additions: actors can be given by name instead of id, and
-//! certificates and adapter settings can be given as files.
+//! certificates and adapter settings can be given as files. Omitted keys [keep their values](synod_describe::completion).
 
 use std::path::Path;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use synod_describe::completion::complete;
 use synod_describe::pasted_keys::redact;
 use synod_files::FileError;
 use synod_governance::limits::{ADAPTER_SETTINGS_BYTES_MAX, PROPOSAL_BYTES_MAX};
-use synod_governance::{Action, ActionKind, Constitution, StandingRule};
+use synod_governance::{Action, ActionKind, Constitution, StandingRule, protocol};
 use synod_types::ActorId;
 use synod_types::text::{explain, line_of};
 use toml::{Spanned, Table, Value};
@@ -47,7 +48,7 @@ pub fn proposal(path: &Path, constitution: &Constitution) -> Result<Proposal, Fa
     let mut actions = Vec::new();
     for (place, table) in (1..).zip(parsed.action) {
         let span = table.span();
-        let action = action(table.into_inner(), base, constitution)
+        let action = action(table.into_inner(), base, &actions, constitution)
             .map_err(|reason| source.refuse(Some(span), &format!("action {place}: {reason}")))?;
         actions.push(action);
     }
@@ -66,7 +67,7 @@ pub fn rule(path: &Path, constitution: &Constitution) -> Result<StandingRule, Fa
     value.try_into().map_err(|error| source.refuse(None, &with_field(&error)))
 }
 
-fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<Action, String> {
+fn action(mut table: Table, base: &Path, earlier: &[Action], constitution: &Constitution) -> Result<Action, String> {
     let is_grant = table.get("action").and_then(Value::as_str) == Some(ActionKind::GrantAuditor.name());
     let read = if is_grant { synod_files::auditor_certificate } else { synod_files::certificate };
     take_file(&mut table, "certificate", base, |file| Ok(read(file)?.to_pem().into()))?;
@@ -82,10 +83,18 @@ fn action(mut table: Table, base: &Path, constitution: &Constitution) -> Result<
     if !matches!(kind, ActionKind::ApproveFirmware | ActionKind::RemoveFirmware | ActionKind::SetChips) {
         resolve(&mut fields, constitution)?;
     }
+    let written = serde_json::to_value(&fields).map_err(|error| error.to_string())?;
     let mut action = Action::from_fields(kind, fields).map_err(|error| with_field(&error))?;
+    let kept = complete(&mut action, &written, earlier, constitution)?;
+    if !kept.is_empty() {
+        let place = earlier.len() + 1;
+        eprintln!("action {place} keeps the values of the keys that it omits: {}", kept.join(", ").escape_debug());
+    }
     if let Action::SetAdapter(adapter) = &mut action {
-        adapters::normalize(adapter, &constitution.adapters, constitution.protocol_number())
-            .map_err(|refused| refused.to_string())?;
+        // Only a new adapter gets defaults. In an existing one, a missing key has a meaning, which must stay.
+        let exists = constitution.adapters.iter().any(|old| old.name == adapter.name);
+        let defaults_of = if exists { protocol::FIRST } else { constitution.protocol_number() };
+        adapters::normalize(adapter, &constitution.adapters, defaults_of).map_err(|refused| refused.to_string())?;
     }
     Ok(action)
 }

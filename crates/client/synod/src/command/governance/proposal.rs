@@ -1,14 +1,13 @@
-//! `synod proposal submit|prepare|list|show|withdraw`.
+//! `synod proposal submit|prepare|defaults|list|show|withdraw`.
 
 use std::path::Path;
 
 use serde_json::Value;
 use synod_client::governance::{Signer, Which, check_proposal, statement};
 use synod_client::now;
-use synod_crypto::random_bytes;
 use synod_describe::pasted_keys::{PublishedIds, check_actions};
 use synod_describe::{evidence, proposal as show, settings_diff, succession};
-use synod_governance::bounded::{Blob, List, Note};
+use synod_governance::bounded::{List, Note};
 use synod_governance::protocol;
 use synod_governance::protocol::Feature;
 use synod_governance::{Action, ActionKind, ProposalBody, Refused, Request, SetProtocol, WithdrawalBody};
@@ -24,6 +23,7 @@ use crate::failure::{Failure, Hint};
 use crate::output;
 
 use super::ballot::{DO_NOT_VOTE, check_open, warn_of_lost_decryption_keys, warn_of_shortfalls};
+use super::defaults::defaults;
 use super::file;
 use super::prepared::{self, Prepared};
 use super::session::Session;
@@ -37,6 +37,7 @@ pub async fn proposal(command: ProposalCommand, json: bool) -> Result<(), Failur
         ProposalCommand::Submit(args) if args.dry_run => dry_run(args, json).await,
         ProposalCommand::Submit(args) => submit(args, json).await,
         ProposalCommand::Prepare(args) => prepare(args).await,
+        ProposalCommand::Defaults(args) => defaults(args, json).await,
         ProposalCommand::List(args) => list(args, json).await,
         ProposalCommand::Show(args) => show_one(args, json).await,
         ProposalCommand::Withdraw(args) => withdraw(args, json).await,
@@ -89,7 +90,7 @@ async fn body(session: &Session, path: &Path, terms: &ProposalTerms, signer: &Si
     let too_many = |refused| Failure::new(format!("too many actions: {refused}"), "split the proposal");
     Ok(ProposalBody {
         proposer: signer.actor,
-        nonce: Blob::new(random_bytes::<16>().to_vec()).expect("sixteen bytes"),
+        nonce: signer.nonce(),
         actions: List::new(actions).map_err(too_many)?,
         expires: terms.expires.map(|after| now().after(after).0),
         note: Note::new(note).hint("shorten the note, and remove invisible characters")?,

@@ -13,7 +13,7 @@ use synod_describe::proposal as show;
 use synod_governance::document::Document;
 use synod_governance::statement::Body;
 use synod_governance::view::RequestResult;
-use synod_governance::{Constitution, Request, Statement};
+use synod_governance::{Constitution, Request, Statement, Status};
 
 use crate::cli::NetworkArgs;
 use crate::command::constitution_text::parse_constitution;
@@ -99,20 +99,29 @@ impl Session {
     /// Submits a request about a proposal, and prints the proposal's new status.
     ///
     /// # Errors
-    /// If the request is refused, or no node responds.
+    /// If the request is refused, the proposal fails, or no node responds.
     pub async fn submit_on_proposal(&self, request: &Request, json: bool) -> Result<(), Failure> {
         let answer = self.submit(request).await?;
         let txid = txid_of(&answer)?;
         let RequestResult { proposal: Some(id), status: Some(status) } = &answer.view else {
             return Err(Failure::new("the node's response contains no proposal", MISMATCH));
         };
-        if json {
-            return output::json(&json!({"proposal": id, "status": status, "txid": txid}));
+        let result = json!({"proposal": id, "status": status, "txid": txid});
+        output::json_or_text(json, &result, || format!("proposal {id} {} at {txid}\n", status.to_lowercase()))?;
+        if status == Status::Failed.name() {
+            return Err(self.failure_of(*id).await);
         }
-        if status == "Failed" {
-            eprintln!("hint: synod proposal show {id} prints the reasons");
+        Ok(())
+    }
+
+    /// Why the proposal `id` has failed.
+    async fn failure_of(&self, id: u64) -> Failure {
+        let decision = self.governance.proposal(id).await.ok().and_then(|answer| answer.view.decision);
+        let mut text = format!("proposal {id} has failed, and has changed nothing");
+        for reason in decision.iter().flat_map(|decision| &decision.reasons) {
+            let _ = write!(text, "\n  {}", show::reason_in_words(reason));
         }
-        output::text(&format!("proposal {id} {} at {txid}\n", status.to_lowercase()))
+        Failure::new(text, "write the proposal again for the constitution in force, and submit it")
     }
 }
 

@@ -3,6 +3,7 @@
 mod actions;
 mod certificates;
 mod decided_once;
+mod defaults;
 mod founding;
 mod identities;
 mod ledger;

@@ -73,7 +73,8 @@ impl Processes<'_> {
                 *leased_at = Some(Instant::now());
             }
             let finished = self.synod.attempt(&[arguments, &["--json", "--identity", &identity(member.key)]].concat());
-            if finished.status == 0 {
+            // A proposal that fails has the exit status 1, but its ballot has a result.
+            if finished.status == 0 || finished.stdout.contains(r#""status":"Failed""#) {
                 return Ok(finished.json());
             }
             let codes = error_codes(&finished.stderr);

@@ -1,0 +1,128 @@
+//! `synod proposal defaults`: one proposal that gives an existing network the defaults of a new one.
+//!
+//! Each function in [`STEPS`] compares one default with the network. Nodes try the actions of each step after the earlier ones, and
+//! the proposal leaves out what they would refuse. So a new default needs only its function.
+
+mod plan;
+mod steps;
+
+use std::collections::BTreeSet;
+
+use synod_client::governance::{GovernanceError, Refusal, Which};
+use synod_describe::completion::complete;
+use synod_describe::proposal::with_names;
+use synod_governance::protocol::{self, LATEST};
+use synod_governance::{Action, ActionKind, Constitution, Refused, SetProtocol, Status};
+
+use self::plan::{Finding, Plan};
+use self::steps::{Network, STEPS};
+use super::session::Session;
+use crate::cli::ProposalDefaultsArgs;
+use crate::failure::Failure;
+use crate::output;
+
+/// Prints the proposal. Changes nothing.
+///
+/// # Errors
+/// If the identity is no member's, or the network cannot take the latest protocol yet.
+pub async fn defaults(args: ProposalDefaultsArgs, json: bool) -> Result<(), Failure> {
+    let session = Session::open(&args.network)?;
+    let network = survey(&session).await?;
+    steps::check_direct_path(&network.constitution)?;
+    let mut plan = Plan::default();
+    for step in STEPS {
+        for finding in step(&network, &plan.actions()) {
+            let finding = confirmed(&session, &network.constitution, &plan, finding).await?;
+            plan.add(finding);
+        }
+    }
+    for remaining in plan.remaining() {
+        eprintln!("not in the proposal: {remaining}");
+    }
+    if plan.actions().is_empty() {
+        eprintln!("there is nothing to propose");
+    }
+    output::json_or_text(json, &plan.to_json(), || plan.to_toml())
+}
+
+/// Asks the nodes for all that the steps need to know.
+async fn survey(session: &Session) -> Result<Network, Failure> {
+    let signer = session.signer(None).await?;
+    if !signer.has_vote() {
+        let hint = "pass a member's --identity: only members see how much state each actor uses";
+        return Err(Failure::new("this identity belongs to no member", hint));
+    }
+    let known = session.governance.client().protocol().await?.known_by_all;
+    if !protocol::includes(known, LATEST) {
+        let refused = Refused::ProtocolUnknown { number: LATEST, known };
+        return Err(Failure::new(format!("{refused} ({})", refused.code()), refused.hint()));
+    }
+    let mut state_bytes_max = None;
+    let mut has_hybrid_keys = false;
+    for (node, status) in session.client.statuses().await {
+        let Ok(status) = status else { continue };
+        has_hybrid_keys |= status.protected_from.is_some();
+        // One node may lag, so the largest answer counts.
+        if let Ok(usage) = session.client.usage(node).await {
+            let largest = usage.actors.iter().map(|actor| actor.used).max().unwrap_or(0);
+            state_bytes_max = state_bytes_max.max(Some(largest));
+        }
+    }
+    let Some(state_bytes_max) = state_bytes_max else {
+        return Err(Failure::new("no node has said how much state the actors use", "see synod node status"));
+    };
+    let decided = decided_kinds(session).await?;
+    Ok(Network { constitution: signer.constitution, decided, state_bytes_max, has_hybrid_keys })
+}
+
+/// The kinds of all actions that members have ever accepted.
+async fn decided_kinds(session: &Session) -> Result<BTreeSet<ActionKind>, Failure> {
+    let mut kinds = BTreeSet::new();
+    let mut after = 0;
+    loop {
+        let page = session.governance.proposals(Which::All, after).await?.view;
+        let accepted = page.proposals.into_iter().filter(|proposal| proposal.status == Status::Accepted.name());
+        kinds.extend(accepted.flat_map(|proposal| proposal.kinds));
+        match page.next.filter(|next| *next > after) {
+            Some(next) => after = next,
+            None => return Ok(kinds),
+        }
+    }
+}
+
+/// The `finding` itself if nodes would accept its actions after those of the `plan`, and otherwise their reasons.
+async fn confirmed(
+    session: &Session,
+    constitution: &Constitution,
+    plan: &Plan,
+    finding: Finding,
+) -> Result<Finding, Failure> {
+    let Finding::Propose { actions, .. } = &finding else { return Ok(finding) };
+    let mut completed = Vec::new();
+    for mut action in plan.actions().into_iter().chain(actions.iter().cloned()) {
+        let written = serde_json::to_value(&action).expect("an action has a JSON form");
+        complete(&mut action, &written, &completed, constitution)
+            .map_err(|reason| Failure::new(reason, "check the settings with synod constitution show"))?;
+        completed.push(action);
+    }
+    match session.governance.dry_run(&completed).await {
+        Ok(_) => Ok(finding),
+        // All later steps rely on the protocol.
+        Err(GovernanceError::Refused(refusal))
+            if !refusal.reasons.is_empty() && SetProtocol::requested(actions).is_none() =>
+        {
+            Ok(Finding::Remains(with_names(&postponement(actions, &refusal), constitution)))
+        }
+        Err(error) => Err(session.explain(error).await),
+    }
+}
+
+fn postponement(actions: &[Action], refusal: &Refusal) -> String {
+    let kinds: Vec<_> = actions.iter().map(|action| action.kind().name()).collect();
+    let reasons: Vec<_> = refusal.reasons.iter().map(|reason| reason.message.as_str()).collect();
+    format!(
+        "Nodes would refuse {} now: {}. Run this command again afterwards.",
+        kinds.join(" and "),
+        reasons.join("; ")
+    )
+}

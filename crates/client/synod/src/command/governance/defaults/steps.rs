@@ -1,0 +1,335 @@
+//! The defaults of a new network, one function each. None of them changes what members have chosen.
+
+use std::collections::BTreeSet;
+
+use indicatif::HumanBytes;
+use serde_json::{Map, Value};
+use synod_describe::proposal::duration;
+use synod_governance::bounded::TextBlob;
+use synod_governance::defaults::{COSIGNING_ORGANISATIONS_MIN, PROPOSAL_EXPIRY_SECONDS, state_quota_bytes};
+use synod_governance::entries::{AdapterEntry, Tee};
+use synod_governance::protocol::{self, Feature, LATEST};
+use synod_governance::{
+    Action, ActionKind, CUSTODY_ADAPTER, Constitution, SetCosigning, SetProposalExpiry, SetProtocol, SetSignedRequests,
+    SetStateQuota,
+};
+
+use super::plan::Finding;
+use crate::failure::Failure;
+
+/// What the steps know of the network.
+pub struct Network {
+    /// The constitution in force.
+    pub constitution: Constitution,
+    /// The kinds of all accepted actions. A setting without a value is a choice too, if members have voted for that.
+    pub decided: BTreeSet<ActionKind>,
+    /// The most state that one actor uses, in bytes.
+    pub state_bytes_max: u64,
+    /// Whether hybrid keys protect new transactions.
+    pub has_hybrid_keys: bool,
+}
+
+/// Compares one default with the network. It also gets the actions of the earlier steps.
+pub type Step = fn(&Network, &[Action]) -> Vec<Finding>;
+
+/// All steps, in the order of their actions. The protocol comes first, because the other actions may need it.
+pub const STEPS: &[Step] = &[
+    latest_protocol,
+    proposal_expiry,
+    state_quota,
+    cosigning,
+    signed_requests,
+    ethereum_revision,
+    log_settings,
+    payload_settings,
+    share_keys,
+    hybrid_keys,
+];
+
+/// Checks that one vote can take the network to the latest protocol.
+///
+/// # Errors
+/// If an earlier protocol needs preparations on the members' machines.
+pub fn check_direct_path(constitution: &Constitution) -> Result<(), Failure> {
+    let mut claims = constitution.nodes.values().filter_map(|node| node.claims.as_ref());
+    let has_hardware = claims.any(|claims| claims.tee() != Tee::Software);
+    let has_vault = adapter(constitution, CUSTODY_ADAPTER).is_some();
+    for (applies, feature, risk) in [
+        (has_hardware, Feature::MachineClaims, "judges confidential machines differently, and could shut nodes out"),
+        (has_vault, Feature::BitcoinRevision2, "repeats refused mints of bitcoin, and could pay a depositor twice"),
+    ] {
+        if applies && !feature.is_in(constitution.protocol_number()) {
+            let number = feature.protocol();
+            let hint = format!("first raise the protocol to {number} as \"Older networks\" in the manual describes");
+            return Err(Failure::new(format!("protocol {number} {risk}"), hint));
+        }
+    }
+    Ok(())
+}
+
+fn latest_protocol(Network { constitution, .. }: &Network, _: &[Action]) -> Vec<Finding> {
+    let in_force = constitution.protocol_number();
+    if !protocol::is_raise(in_force, LATEST) {
+        return Vec::new();
+    }
+    let mut why = format!(
+        "Protocol {LATEST} ends the faults of protocol {in_force} that \"Older networks\" in the manual lists. Members cannot go \
+         back, and older releases can no longer run a node. Upgrade gateways and clients before the vote."
+    );
+    let mut numbers = vec![LATEST];
+    let stop = Feature::UuidIdempotencyKeys;
+    if !constitution.sources.is_empty() && !stop.is_in(in_force) {
+        why += " The step in between tells nodes which idempotency keys the open payments of sources have.";
+        numbers.insert(0, stop.protocol());
+    }
+    propose(why, numbers.into_iter().map(|number| Action::SetProtocol(SetProtocol { number })))
+}
+
+fn proposal_expiry(network: &Network, _: &[Action]) -> Vec<Finding> {
+    if network.constitution.proposal_expiry_seconds.is_some() || network.has_decided(ActionKind::SetProposalExpiry) {
+        return Vec::new();
+    }
+    let period = duration(PROPOSAL_EXPIRY_SECONDS);
+    let why = format!("New proposals expire after {period}, so that a forgotten one cannot be accepted months later.");
+    propose(why, [Action::SetProposalExpiry(SetProposalExpiry { seconds: Some(PROPOSAL_EXPIRY_SECONDS) })])
+}
+
+fn state_quota(network: &Network, _: &[Action]) -> Vec<Finding> {
+    if network.constitution.state_quota_bytes.is_some() || network.has_decided(ActionKind::SetStateQuota) {
+        return Vec::new();
+    }
+    let bytes = state_quota_bytes(network.constitution.actors.len());
+    let quota = HumanBytes(bytes);
+    let used = HumanBytes(network.state_bytes_max);
+    if network.state_bytes_max >= bytes {
+        return vec![Finding::Remains(format!(
+            "An actor uses {used} of state, which the default quota of {quota} would not allow. With set_state_quota, choose a \
+             quota that fits into each node's memory once for every actor."
+        ))];
+    }
+    let why = format!(
+        "Each actor may use {quota} of state, so that none can exhaust the nodes' memory. The largest uses {used} today."
+    );
+    propose(why, [Action::SetStateQuota(SetStateQuota { bytes: Some(bytes) })])
+}
+
+fn cosigning(network: &Network, _: &[Action]) -> Vec<Finding> {
+    let organisations = network.constitution.voting_organisations();
+    let is_chosen = network.constitution.cosigning.is_some() || network.has_decided(ActionKind::SetCosigning);
+    if is_chosen || organisations < COSIGNING_ORGANISATIONS_MIN {
+        return Vec::new();
+    }
+    let why = format!(
+        "{organisations} organisations run voters. With co-signatures, none of them can forge a result or a receipt alone. Every \
+         voter then executes each block, so the network serves fewer writes a second."
+    );
+    propose(why, [Action::SetCosigning(SetCosigning { value: Some(true) })])
+}
+
+fn signed_requests(network: &Network, earlier: &[Action]) -> Vec<Finding> {
+    let begins_cosigning = earlier.iter().any(|action| action.kind() == ActionKind::SetCosigning);
+    let is_cosigned = begins_cosigning || network.constitution.cosigning == Some(true);
+    let is_chosen =
+        network.constitution.signed_requests.is_some() || network.has_decided(ActionKind::SetSignedRequests);
+    if is_chosen || !is_cosigned {
+        return Vec::new();
+    }
+    let why = "Actors sign their writes, so that no node can invent one. Commands and gateways do that by themselves. A program \
+               that writes to a node with plain HTTP must sign too, or use a gateway.";
+    propose(why, [Action::SetSignedRequests(SetSignedRequests { value: Some(true) })])
+}
+
+fn ethereum_revision(network: &Network, _: &[Action]) -> Vec<Finding> {
+    let Some(evm) = adapter(&network.constitution, synod_evm::NAME) else { return Vec::new() };
+    let Ok(in_force) = serde_json::from_slice::<Map<String, Value>>(&evm.settings) else { return Vec::new() };
+    let mut keys = Map::new();
+    let mut why = Vec::new();
+    let revision = in_force.get("revision").and_then(Value::as_u64).unwrap_or(1);
+    if revision < u64::from(synod_evm::REVISION) {
+        keys.insert("revision".into(), synod_evm::REVISION.into());
+        why.push(format!(
+            "Ethereum's revision {} ends the faults of revision {revision} that \"Older networks\" lists. Members cannot go back.",
+            synod_evm::REVISION
+        ));
+    }
+    if !in_force.contains_key("cap_gas") {
+        keys.insert("cap_gas".into(), true.into());
+        why.push("With cap_gas, nodes accept transactions that ask for more gas than they can get.".into());
+    }
+    change_keys(evm, keys, &why.join(" "))
+}
+
+fn log_settings(network: &Network, _: &[Action]) -> Vec<Finding> {
+    let effects = [
+        ("deletions", "Actors can delete their messages."),
+        ("revision", "A subscriber learns that it has lost a message, if the author removes it from the readers."),
+    ];
+    add_missing_keys(network, synod_log::NAME, synod_log::with_defaults, &effects)
+}
+
+fn payload_settings(network: &Network, _: &[Action]) -> Vec<Finding> {
+    let effects = [
+        ("unique_ids", "A recovery reuses no ID of a payload."),
+        ("expiry", "Authors can let their payloads expire."),
+        ("revision", "The holder of a payload removes only its own copy. Only the author and the expiry remove all."),
+    ];
+    add_missing_keys(network, synod_payloads::NAME, synod_payloads::with_defaults, &effects)
+}
+
+/// Only its owner can create a share key.
+fn share_keys(Network { constitution, .. }: &Network, _: &[Action]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for owner in constitution.share_holders() {
+        if !constitution.share_keys.contains_key(&owner) {
+            let name = constitution.name_of(&owner).unwrap_or_default();
+            findings.push(Finding::Remains(format!(
+                "{name:?} has no share key, so its share of the network's keys is lost with its machines. It runs `synod share \
+                 new --owner {owner} --out FILE > share-key.toml` and `synod proposal submit share-key.toml`, and keeps FILE \
+                 offline. Members then accept that proposal."
+            )));
+        }
+    }
+    findings
+}
+
+/// Each node, share key and auditor needs a decryption key first.
+fn hybrid_keys(network: &Network, _: &[Action]) -> Vec<Finding> {
+    if network.has_hybrid_keys {
+        return Vec::new();
+    }
+    let text = "The network has no hybrid keys, so its ledger stays secret only while elliptic curves hold. \"Switch to hybrid \
+                keys\" in the manual has the steps.";
+    vec![Finding::Remains(text.into())]
+}
+
+impl Network {
+    fn has_decided(&self, kind: ActionKind) -> bool {
+        self.decided.contains(&kind)
+    }
+}
+
+fn propose(why: impl Into<String>, actions: impl IntoIterator<Item = Action>) -> Vec<Finding> {
+    vec![Finding::Propose { why: why.into(), actions: actions.into_iter().collect() }]
+}
+
+fn adapter<'c>(constitution: &'c Constitution, name: &str) -> Option<&'c AdapterEntry> {
+    constitution.adapters.iter().find(|adapter| adapter.name.as_str() == name)
+}
+
+/// Proposes the keys that `with_defaults` adds to the settings of the adapter `name`. `effects` explains each key.
+fn add_missing_keys(
+    network: &Network,
+    name: &str,
+    with_defaults: fn(&[u8], u32) -> Option<String>,
+    effects: &[(&str, &str)],
+) -> Vec<Finding> {
+    let Some(entry) = adapter(&network.constitution, name) else { return Vec::new() };
+    let Some(wanted) = with_defaults(&entry.settings, LATEST) else { return Vec::new() };
+    let in_force: Map<String, Value> = serde_json::from_slice(&entry.settings).unwrap_or_default();
+    let mut keys: Map<String, Value> = serde_json::from_str(&wanted).expect("the defaults are a JSON object");
+    keys.retain(|key, _| !in_force.contains_key(key));
+    let added = effects.iter().filter(|(key, _)| keys.contains_key(*key));
+    let why = added.map(|(_, effect)| *effect).collect::<Vec<_>>().join(" ");
+    change_keys(entry, keys, &why)
+}
+
+/// Names only these `keys`, so that the file stays right if members change others before it is submitted.
+fn change_keys(entry: &AdapterEntry, keys: Map<String, Value>, why: &str) -> Vec<Finding> {
+    if keys.is_empty() {
+        return Vec::new();
+    }
+    let settings = TextBlob::new(Value::Object(keys).to_string()).expect("a few keys are short");
+    propose(why, [Action::SetAdapter(AdapterEntry { name: entry.name.clone(), settings })])
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use synod_governance::bounded::Name;
+    use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_7};
+    use synod_types::NodeId;
+
+    use super::super::plan::Plan;
+    use super::*;
+
+    /// A network of protocol 7 in which each of these many organisations has one node.
+    fn network(organisations: u8) -> Network {
+        let mut constitution = Constitution::named(Name::new("net").unwrap());
+        constitution.protocol = Some(PROTOCOL_7);
+        for number in 1..=organisations {
+            let owner = format!("{number:02x}").repeat(32);
+            let node = json!({"name": "node", "owner": owner, "public_key": "ab", "address": "node.example:7"});
+            constitution.nodes.insert(NodeId(number.into()), serde_json::from_value(node).unwrap());
+        }
+        Network { constitution, decided: BTreeSet::new(), state_bytes_max: 0, has_hybrid_keys: true }
+    }
+
+    fn plan(network: &Network) -> Plan {
+        let mut plan = Plan::default();
+        for step in STEPS {
+            step(network, &plan.actions()).into_iter().for_each(|finding| plan.add(finding));
+        }
+        plan
+    }
+
+    fn kinds(network: &Network) -> Vec<&'static str> {
+        plan(network).actions().iter().map(|action| action.kind().name()).collect()
+    }
+
+    fn add_adapter(network: &mut Network, name: &str, settings: &str) {
+        let adapter = serde_json::from_value(json!({"name": name, "settings": settings})).unwrap();
+        network.constitution.adapters.push(adapter);
+    }
+
+    #[test]
+    fn four_organisations_also_get_cosignatures() {
+        let common = ["set_protocol", "set_proposal_expiry", "set_state_quota"];
+        assert_eq!(kinds(&network(3)), common);
+        assert_eq!(kinds(&network(4)), [&common[..], &["set_cosigning", "set_signed_requests"]].concat());
+    }
+
+    #[test]
+    fn what_members_have_chosen_stays() {
+        let mut network = network(4);
+        network.constitution.state_quota_bytes = Some(16 << 30);
+        network.constitution.cosigning = Some(false);
+        network.decided.insert(ActionKind::SetProposalExpiry);
+        assert_eq!(kinds(&network), ["set_protocol"]);
+    }
+
+    #[test]
+    fn no_actor_ends_up_over_its_quota() {
+        let network = Network { state_bytes_max: 2 << 30, ..network(0) };
+        assert_eq!(kinds(&network), ["set_protocol", "set_proposal_expiry"]);
+        assert!(plan(&network).remaining()[0].contains("set_state_quota"));
+    }
+
+    #[test]
+    fn adapters_get_only_their_missing_keys() {
+        let mut network = network(1);
+        add_adapter(&mut network, "evm", r#"{"instances": [], "revision": 2, "cap_gas": false}"#);
+        add_adapter(&mut network, "payloads", r#"{"quota_mib": 7, "unique_ids": false}"#);
+        let actions = json!(plan(&network).actions());
+        let keys = |place: usize| serde_json::from_str::<Value>(actions[place]["settings"].as_str().unwrap()).unwrap();
+        assert_eq!(keys(3), json!({"revision": synod_evm::REVISION}));
+        assert_eq!((&keys(4)["expiry"], &keys(4)["unique_ids"]), (&json!(true), &Value::Null));
+    }
+
+    #[test]
+    fn each_owner_without_a_share_key_gets_its_command() {
+        let mut network = network(2);
+        let owners = network.constitution.share_holders();
+        network.constitution.share_keys.insert(owners[0], Default::default());
+        let [remaining] = &plan(&network).remaining()[..] else { panic!("one owner lacks a key") };
+        assert!(remaining.contains(&format!("synod share new --owner {}", owners[1])), "{remaining}");
+    }
+
+    #[test]
+    fn a_vault_of_protocol_5_needs_its_own_step() {
+        let mut network = network(4);
+        add_adapter(&mut network, CUSTODY_ADAPTER, "");
+        assert!(check_direct_path(&network.constitution).is_ok());
+        network.constitution.protocol = Some(PROTOCOL_5);
+        assert!(check_direct_path(&network.constitution).is_err());
+    }
+}
