@@ -195,9 +195,13 @@ async function checkVoters(sandbox, [participant, member]) {
   const actions = await (await fetch(`${member.console_url}proposals/1/actions`)).json();
   assert.deepEqual(actions, [{ action: "begin_epoch" }]);
   await inspect(member.page, "member");
-  await member.page.getByRole("checkbox").check();
+  await member.page.getByRole("checkbox").focus();
+  await member.page.keyboard.press("Space");
+  await member.page.keyboard.press("Enter");
   await member.page.getByRole("button", { name: "Reject as member-2" }).click();
   await member.page.getByText("0 for, 1 against").waitFor();
+  const { ballots } = JSON.parse(synod(sandbox, "proposal", "show", "1", "--json"));
+  assert.deepEqual(ballots.map(({ counter }) => counter), [1], "Enter has cast no ballot");
 }
 
 async function checkPayments(sandbox, [buyer, seller]) {
@@ -260,8 +264,16 @@ async function checkAuditor(sandbox, [sender, member], gateway) {
   writeFileSync("west.toml", `${admit}\n[[action]]\naction = "set_adapter"\nname = "evm"\nsettings_file = "evm.json"`);
   synod(sandbox, "proposal", "submit", "west.toml", ...asMember(1));
   await member.page.goto(`${member.console_url}proposals/2`);
-  assert.match(await member.page.locator("main").innerText(), /"west", which this proposal admits, can then read all data as an auditor/);
+  const shown = (selector) => member.page.locator(selector).innerText();
+  assert.match(await shown(".settings .warn"), /"west", which this proposal admits, can then read all data as an auditor/);
+  assert.equal(await shown(".settings ins"), `+ auditors = ["${west}"]`);
   for (const number of [1, 2]) synod(sandbox, "ballot", "submit", "2", "accept", ...asMember(number));
+  await member.page.reload();
+  assert.equal(await shown("#status"), "accepted");
+  assert.equal(await shown(".settings ins"), `+ auditors = ["${west}"]`);
+  await inspect(member.page, "settings");
+  await visit(member.page, "Constitution");
+  assert.match(await shown("#adapters"), /policy = "confidential".*auditors\[0\] = "west"/s);
 
   const { console_url } = await gateway("desk");
   const path = `ledger/main/transactions/${sender.receipt.hash}`;

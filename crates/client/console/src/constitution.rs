@@ -6,8 +6,9 @@ use std::time::Duration;
 use askama::Template;
 use synod_client::governance::{AgreedConstitution, Governance};
 use synod_describe::proposal::{duration, inline, policy_in_words};
+use synod_describe::settings_diff;
 use synod_governance::document::{Document, to_toml};
-use synod_governance::entries::{AdminPart, Restart, shares_needed};
+use synod_governance::entries::{AdapterEntry, AdminPart, Restart, shares_needed};
 use synod_governance::limits::{ELECTION_TIMEOUT_MS, STATE_QUOTA_BYTES, TURN_SECONDS};
 use synod_governance::protocol::Feature;
 use synod_governance::view::{BondList, ConstitutionView};
@@ -105,6 +106,11 @@ impl<'c> Sections<'c> {
         let members = self.constitution.actors.iter().filter(|(role, _)| *role == Role::Member).count() as u64;
         let all = kinds.chain([(rest.to_owned(), &default)]);
         all.map(|(kind, policy)| (kind, policy_in_words(policy, members, self.constitution))).collect()
+    }
+
+    /// The settings of an adapter, one entry a line.
+    fn entries(&self, adapter: &AdapterEntry) -> Vec<String> {
+        settings_diff::entries(self.constitution, &adapter.settings)
     }
 
     /// All other settings, with their defaults.

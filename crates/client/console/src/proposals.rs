@@ -6,12 +6,13 @@ use askama::Template;
 use http::StatusCode;
 use synod_client::governance::{Governance, GovernanceError, Signer, Which, check_proposal};
 use synod_client::{Identity, now};
-use synod_describe::proposal::{policy_in_words, progress, status, what, with_names};
+use synod_describe::proposal::{OUTDATED, policy_in_words, progress, reason_in_words, status, what, with_names};
+use synod_describe::settings_diff;
 use synod_governance::document::Change;
 use synod_governance::entries::PolicyCount;
 use synod_governance::statement::Body;
 use synod_governance::view::{BallotView, ProposalView, RequestResult, Summary};
-use synod_governance::{Choice, Constitution, Request, Role, Statement, Verdict};
+use synod_governance::{Action, Choice, Constitution, Request, Role, Statement, Verdict};
 use synod_types::NodeId;
 
 use crate::constitution::InForce;
@@ -76,7 +77,49 @@ struct ProposalPage<'p> {
     silent: &'p [NodeId],
     status: String,
     open: Option<Open>,
+    /// What it would do to the settings of adapters, or what it has done.
+    settings: Vec<SettingsDifference>,
 }
+
+/// The changed entries in the settings of one adapter.
+struct SettingsDifference {
+    adapter: String,
+    /// Each line begins with `-` or `+`, unless it is a warning.
+    lines: Vec<String>,
+}
+
+impl SettingsDifference {
+    fn proposed(actions: &[Action], constitution: &Constitution) -> Vec<Self> {
+        let mut differences = Vec::new();
+        for action in actions {
+            if let Action::SetAdapter(set) = action
+                && let Some(lines) = settings_diff::changes(constitution, actions, set.name.as_str(), &set.settings)
+            {
+                differences.push(Self { adapter: set.name.to_string(), lines });
+            }
+        }
+        differences
+    }
+
+    fn decided(view: &ProposalView, constitution: &Constitution) -> Vec<Self> {
+        let mut differences = Vec::new();
+        for change in &view.settings {
+            let lines = settings_diff::decided(constitution, change);
+            differences.push(Self { adapter: change.adapter.to_string(), lines });
+        }
+        differences
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &str> {
+        self.lines.iter().map(String::as_str).filter(|line| !line.starts_with(WARNING))
+    }
+
+    fn warnings(&self) -> impl Iterator<Item = &str> {
+        self.lines.iter().filter_map(|line| line.strip_prefix(WARNING))
+    }
+}
+
+const WARNING: &str = "warning: ";
 
 /// What only open proposals have.
 struct Open {
@@ -93,6 +136,7 @@ pub(crate) async fn one(console: &Console, id: u64) -> Reply {
     let in_force = InForce::agreed(console).await?;
     let (status, constitution) = (status(&view.summary, now().0), &in_force.constitution);
     let mut open = None;
+    let mut settings = SettingsDifference::decided(&view, constitution);
     if status == "open" {
         let body = check_proposal(&view, &in_force.network).map_err(do_not_vote)?;
         let changes = match governance.dry_run(&body.actions).await {
@@ -100,11 +144,13 @@ pub(crate) async fn one(console: &Console, id: u64) -> Reply {
             Err(GovernanceError::Refused(refusal)) => Err(with_names(&refusal.message, constitution)),
             Err(error) => return Err(error.into()),
         };
+        settings = SettingsDifference::proposed(&body.actions, constitution);
         let signed = what(&view.summary, Some((&body, constitution)));
         open = Some(Open { signed, changes, voters: voters(console, &in_force) });
     }
     let page = console.page("proposals", format!("Proposal {id}"));
-    Ok(response::html(&ProposalPage { page, view: &view, constitution, silent: &in_force.silent, status, open }))
+    let silent = &in_force.silent;
+    Ok(response::html(&ProposalPage { page, view: &view, constitution, silent, status, open, settings }))
 }
 
 /// The complete actions of an open proposal, checked against its digest. The page shortens long values.
@@ -130,6 +176,10 @@ async fn open_proposal(console: &Console, id: u64) -> Result<ProposalView, Probl
 }
 
 impl ProposalPage<'_> {
+    fn outdated(&self) -> Option<&'static str> {
+        self.view.is_outdated.then_some(OUTDATED)
+    }
+
     /// The members without a ballot.
     fn undecided(&self) -> Vec<&str> {
         let members = self.constitution.actors.iter().filter(|(role, _)| *role == Role::Member);
