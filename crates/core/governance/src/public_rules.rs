@@ -37,9 +37,11 @@ impl Tables<'_> {
             CHIPS.put(&mut tx, &(list.platform as u8), &list);
         }
         // Members appraise the node of a recovery under this protocol. Raising it alone must not change the record, because
-        // all releases compute the result of that action.
+        // all releases compute the result of that action. So the record shows protocol 8 only from its next change on.
         let mut recorded = self.nodes()?.into_values().filter_map(|node| node.claims);
-        if self.has_hybrid_keys()? {
+        if self.has(Feature::SignedDecisions)? {
+            PROTOCOL.put(&mut tx, &(), &Feature::SignedDecisions.protocol());
+        } else if self.has_hybrid_keys()? {
             PROTOCOL.put(&mut tx, &(), &Feature::HybridKeys.protocol());
         } else if !self.chips()?.is_empty() || recorded.any(|claims| claims.chip_id().is_some()) {
             PROTOCOL.put(&mut tx, &(), &Feature::MachineClaims.protocol());

@@ -6,7 +6,8 @@ use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::codec::DecodeReason;
 use synod_types::{Decode, DecodeError, Decoder, Digest, Encode, Encoder, limits};
 
-use crate::header::BlockHeader;
+use crate::governance::GovernancePublic;
+use crate::header::{BlockHeader, BlockKind};
 use crate::receipt::protected_header;
 
 /// A block as replicated and stored.
@@ -22,7 +23,7 @@ pub struct SealedBlock {
     pub application: Bytes,
     /// The administrative part, sealed; empty if the block has none.
     pub admin: Bytes,
-    /// The signer's signature over the header's digest; in the genesis block, the service's.
+    /// The signer's signature over the header's digest; in the genesis block and in a recovery, the service's.
     pub node_signature: Signature,
     /// The service's signature over the root, as receipts carry it.
     pub service_signature: Signature,
@@ -49,6 +50,18 @@ impl SealedBlock {
     /// Whether the service signed the root.
     pub fn service_signed(&self, service: &VerifyingKey) -> bool {
         cose::verify1(service, &protected_header(service), &self.header.root.0, &self.service_signature).is_ok()
+    }
+
+    /// The key of the new node, if this is a recovery whose header only that node has signed, as before protocol 8.
+    ///
+    /// **Anyone can make such a block,** because the service's signature of the root can be copied from another one. So the block and
+    /// all later ones prove nothing, until the members' approvals in it are checked, or the key is known to be that of a node.
+    pub fn self_signed_by(&self) -> Option<VerifyingKey> {
+        if self.header.kind != BlockKind::Recovery {
+            return None;
+        }
+        let mut nodes = GovernancePublic::from_bytes(&self.public).ok()?.nodes?;
+        nodes.remove(&self.header.signer).filter(|key| self.header_signed(key))
     }
 
     /// Whether the holder of `key` signed the header.

@@ -17,7 +17,7 @@ use crate::tip::Tip;
 /// Checks that `block` continues `tip`, and that a listed node and the service signed it. Returns the new tip.
 ///
 /// Does not check the sealed parts: see [`crate::open`]. Does not check the time against a clock either, which is up to
-/// the caller.
+/// the caller. So are the approvals of a [self-signed recovery](SealedBlock::self_signed_by).
 ///
 /// # Errors
 /// The first mismatch.
@@ -125,7 +125,11 @@ fn check_signer(
     let signer = block.header.signer;
     let listed: Vec<_> = match (block.header.kind, public) {
         // Earlier node lists do not contain the new node.
-        (BlockKind::Recovery, Some(public)) => public.nodes.iter().filter_map(|nodes| nodes.get(&signer)).collect(),
+        (BlockKind::Recovery, Some(public)) => {
+            let new_node = public.nodes.as_ref().and_then(|nodes| nodes.get(&signer));
+            let new_node = new_node.ok_or(BlockRefused::SignerUnknown { signer })?;
+            keys.service_keys().chain([new_node]).collect()
+        }
         _ => keys.node_keys(block).collect(),
     };
     if listed.is_empty() {

@@ -62,8 +62,8 @@ pub enum BlockKind {
     Governance = 3,
     /// The first block of an epoch. It contains no transactions.
     EpochStart = 4,
-    /// Opens a view with one governance transaction that replaces all nodes, after most of them were lost. The new node
-    /// signs it.
+    /// Opens a view with one governance transaction that replaces all nodes, after most of them were lost. No earlier
+    /// node list contains the new node, so the service signs the header: see [`crate::SealedBlock::self_signed_by`].
     Recovery = 5,
     /// Records the [certificate](crate::Certificate) of an earlier entry in its public part. No transactions. From protocol 5 on.
     Certificate = 6,

@@ -250,11 +250,22 @@ impl Sealer {
         Ok(Draft { tip: tip.after(&block, None), block })
     }
 
-    /// Signs a block: the header with the node's key, the root with the service's key.
+    /// Signs a block: the header with the node's key, the root with the service's key. The service signs both of a recovery.
     pub fn sign(&self, Draft { mut block, tip }: Draft) -> Sealed {
-        block.node_signature = self.node_key.sign_labelled(labels::SIGN_HEADER, &block.header.digest().0);
+        let digest = block.header.digest();
+        block.node_signature = match block.header.kind {
+            BlockKind::Recovery => self.service.key.sign_labelled(labels::SIGN_HEADER, &digest.0),
+            _ => self.node_key.sign_labelled(labels::SIGN_HEADER, &digest.0),
+        };
         block.service_signature = self.service.sign(block.header.root);
         Sealed { block, tip }
+    }
+
+    /// Turns a `recovery` into a [self-signed one](SealedBlock::self_signed_by), which nodes of earlier protocols expect.
+    pub fn self_signed(&self, mut recovery: Sealed) -> Sealed {
+        let digest = recovery.block.header.digest();
+        recovery.block.node_signature = self.node_key.sign_labelled(labels::SIGN_HEADER, &digest.0);
+        recovery
     }
 }
 

@@ -5,6 +5,8 @@
 //! files are complete (a ledger without its last blocks is a valid shorter ledger), and whether the last entries were
 //! committed. The report therefore distinguishes signed from committed transactions. Engine entries are unsigned and
 //! covered by the next block; those after the last block are reported as unsigned.
+//!
+//! Older ledgers may contain [self-signed recoveries](SealedBlock::self_signed_by), which the caller must check by other means.
 
 use std::sync::Arc;
 

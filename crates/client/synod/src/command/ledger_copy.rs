@@ -46,7 +46,30 @@ pub struct LedgerCopy {
     root: Digest,
     /// The files with blocks, each with its last transaction. The roots of all blocks would not fit into memory.
     files: Vec<(ChunkFile, Seqno)>,
-    records: KeyRecords,
+    records: Records,
+}
+
+/// What the verified blocks of a copy say about its keys.
+#[derive(Default)]
+struct Records {
+    keys: KeyRecords,
+    /// The header of the last [self-signed recovery](SealedBlock::self_signed_by). Only `recover finish` can check its approvals.
+    self_signed: Option<BlockHeader>,
+}
+
+impl Records {
+    fn note(&mut self, block: &SealedBlock, dir: &Path) -> Result<(), Failure> {
+        let header = &block.header;
+        if self.keys.is_forged_recovery(block) {
+            let txid = TxId::new(header.view, header.first_seqno);
+            let what = format!("{}: the service has not signed the recovery in transaction {txid}", dir.display());
+            return Err(Failure::new(what, "the copy is forged: leave it out, and inform the members"));
+        }
+        if block.self_signed_by().is_some() {
+            self.self_signed = Some(header.clone());
+        }
+        self.keys.note(block).hint(SAME_VERSION)
+    }
 }
 
 impl LedgerCopy {
@@ -62,9 +85,9 @@ impl LedgerCopy {
     fn read_from(dir: &Path, needed: Seqno) -> Result<Self, Failure> {
         let store = LedgerStore::open(dir)?;
         // Whatever is wrong with the outline, the whole ledger shows it with the name of the file.
-        let (mut verifier, mut records, first) = match skip_to_epoch(&store, needed) {
+        let (mut verifier, mut records, first) = match skip_to_epoch(&store, dir, needed) {
             Some((verifier, records, first)) => (verifier, records, Some(first)),
-            None => (Verifier::for_recovery(), KeyRecords::default(), None),
+            None => (Verifier::for_recovery(), Records::default(), None),
         };
         let verified_from = first.as_ref().map_or(Seqno(1), |first| first.first_seqno);
         let (mut end, mut epoch, mut time) =
@@ -72,7 +95,7 @@ impl LedgerCopy {
         let mut ends = BTreeMap::new();
         let verified = walk_with(&mut verifier, &store, |entry| {
             let Some(block) = entry.block else { return Ok(()) };
-            records.note(block).hint(SAME_VERSION)?;
+            records.note(block, dir)?;
             ends.insert(entry.file.to_owned(), block.header.last_seqno());
             (end, epoch, time) = ((entry.record.view, entry.record.index), block.header.epoch, block.header.time);
             Ok(())
@@ -124,6 +147,15 @@ impl LedgerCopy {
             if other.network != newest.network {
                 return Err(Failure::new(format!("{both} belong to different networks"), "use copies of one network"));
             }
+            // Otherwise, a forged recovery would make its copy the newest, with rules of the forger's choice.
+            if newest.records.self_signed.is_some() && newest.records.self_signed != other.records.self_signed {
+                return Err(Failure::new(
+                    format!(
+                        "{both} differ in a recovery that only its new node has signed, so anyone could have made it"
+                    ),
+                    "if members did recover the network then, leave out the copies from before; otherwise, leave out the newer copy",
+                ));
+            }
             if newest.has_deleted_all_of(other) {
                 continue;
             }
@@ -164,6 +196,12 @@ impl LedgerCopy {
         if let Some(first) = self.deleted_before {
             eprintln!("before transaction number {first}, only governance remains: the rest was deleted");
         }
+        if let Some(recovery) = &self.records.self_signed {
+            let txid = TxId::new(recovery.view, recovery.first_seqno);
+            eprintln!(
+                "the approvals of the recovery in transaction {txid} are unverified; synod recover finish checks them"
+            );
+        }
         if self.verified_from > self.deleted_before.unwrap_or(Seqno(1)) {
             let first = self.verified_from;
             eprintln!(
@@ -177,7 +215,7 @@ impl LedgerCopy {
     /// # Errors
     /// If this version cannot decode it.
     pub fn recovery(&self) -> Result<RecoveryRecord, Failure> {
-        self.records.recovery().hint(SAME_VERSION)
+        self.records.keys.recovery().hint(SAME_VERSION)
     }
 
     /// The root over all transactions.
@@ -259,7 +297,7 @@ impl LedgerCopy {
 
 /// Verifies the outline of the ledger in `store`, up to the last epoch that begins in a full file and by the transaction `needed`. Also
 /// returns the header of that epoch's first block. `None` if all blocks must be verified.
-fn skip_to_epoch(store: &LedgerStore, needed: Seqno) -> Option<(Verifier, KeyRecords, BlockHeader)> {
+fn skip_to_epoch(store: &LedgerStore, dir: &Path, needed: Seqno) -> Option<(Verifier, Records, BlockHeader)> {
     let mut outline = store.outline().ok()?;
     let begins_epoch = |record: &LogRecord| {
         SealedBlock::from_shared(&record.payload).is_ok_and(|block| block.header.kind == BlockKind::EpochStart)
@@ -267,13 +305,13 @@ fn skip_to_epoch(store: &LedgerStore, needed: Seqno) -> Option<(Verifier, KeyRec
     let last = outline.iter().rposition(|record| record.first_seqno <= needed && begins_epoch(record))?;
     outline.truncate(last + 1);
 
-    let (mut verifier, mut records, mut header) = (Verifier::for_recovery(), KeyRecords::default(), None);
+    let (mut verifier, mut records, mut header) = (Verifier::for_recovery(), Records::default(), None);
     for record in [store.first_record().ok()?].iter().chain(&outline) {
         let (block, _) = verifier.skip_to(record).ok()?;
-        records.note(&block).ok()?;
+        records.note(&block, dir).ok()?;
         header = Some(block.header.clone());
     }
-    if !Tables::new(&records.recovery().ok()?.tables().ok()?).has(Feature::Segments).ok()? {
+    if !Tables::new(&records.keys.recovery().ok()?.tables().ok()?).has(Feature::Segments).ok()? {
         return None;
     }
     verifier.allow_overlap();
@@ -300,7 +338,7 @@ mod tests {
             end: (View(view), LogIndex(last)),
             root: Digest::default(),
             files: Vec::new(),
-            records: KeyRecords::default(),
+            records: Records::default(),
         }
     }
 

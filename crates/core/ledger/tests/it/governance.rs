@@ -109,7 +109,36 @@ fn a_recovery_replaces_all_nodes_by_its_signer() {
     assert_eq!(check(&earlier, &elected), Err(BlockRefused::SignerUnknown { signer: NodeId(1) }));
     let thief = Sealer::new(NodeId(4), key, ServiceKey::from_seed(&[9; 32]), network.keys.clone());
     let nodes = block_nodes(&block);
-    assert_eq!(check(&recover(&thief, nodes), &elected), Err(BlockRefused::ServiceSignatureInvalid));
+    assert_eq!(check(&recover(&thief, nodes), &elected), Err(BlockRefused::NodeSignatureInvalid { signer: NodeId(4) }));
+}
+
+#[test]
+fn a_recovery_with_copied_signatures_is_self_signed() {
+    let network = Network::new();
+    let tip = opened(&network);
+    let elected = tip.after_engine_entry(tip.index.next(), View(3)).unwrap();
+    let recover = |seed: u8, service: &ServiceKey| {
+        let key = NodeKey::from_seed(&[seed; 32]);
+        let change =
+            PublicChange { nodes: Some([(NodeId(4), key.verifying_key().clone())].into()), ..Default::default() };
+        let sealer = Sealer::new(NodeId(4), key, service.clone(), network.keys.clone());
+        let sealed = sealer.recovery(&elected, moment(&elected, View(3)), [3; 32], &admin(), change).unwrap();
+        (sealer, sealed)
+    };
+    let genuine = recover(77, &network.service).1.block;
+    assert!(check(&genuine, &elected).is_ok());
+    assert_eq!(genuine.self_signed_by(), None);
+
+    let (forger, mut forged) = recover(66, &ServiceKey::from_seed(&[9; 32]));
+    forged.block.leaves = genuine.leaves.clone();
+    forged.block.header.root = genuine.header.root;
+    forged.block.service_signature = genuine.service_signature;
+    forged.block.node_signature = genuine.node_signature;
+    assert_eq!(check(&forged.block, &elected), Err(BlockRefused::NodeSignatureInvalid { signer: NodeId(4) }));
+
+    let older_form = forger.self_signed(forged).block;
+    assert!(check(&older_form, &elected).is_ok());
+    assert_eq!(older_form.self_signed_by().as_ref(), Some(forger.node_key().verifying_key()));
 }
 
 fn block_nodes(block: &SealedBlock) -> Option<BTreeMap<NodeId, VerifyingKey>> {

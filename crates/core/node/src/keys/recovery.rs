@@ -19,7 +19,7 @@ use synod_crypto::{
 use synod_governance::entries::shares_needed;
 use synod_governance::hybrid_keys::ShareKeyParts;
 use synod_governance::limits::AUDITORS_MAX;
-use synod_governance::protocol;
+use synod_governance::protocol::{self, Feature};
 use synod_governance::{Tables, UnchangedTables};
 use synod_kv::{EntryRefused, State, WriteSet};
 use synod_ledger::{BlockKind, CHAIN_START, EpochPublic, GenesisPublic, GovernancePublic, SealedBlock};
@@ -230,6 +230,16 @@ impl KeyRecords {
         }
         self.recovery = recovery_after_block(block, &self.recovery)?;
         Ok(())
+    }
+
+    /// Whether `block` is a [self-signed recovery](SealedBlock::self_signed_by), although the last record shows a protocol that has none.
+    /// A forger chooses the format of its block, so only the earlier blocks can tell.
+    pub fn is_forged_recovery(&self, block: &SealedBlock) -> bool {
+        if block.self_signed_by().is_none() {
+            return false;
+        }
+        let Ok(tables) = self.recovery().and_then(|record| record.tables()) else { return true };
+        Tables::new(&tables).has(Feature::SignedDecisions) != Ok(false)
     }
 
     /// The last recovery record, as it is in the ledger; empty if the ledger is.

@@ -10,6 +10,7 @@ use synod_crypto::{
     SessionKeys, VerifyingKey,
 };
 use synod_governance::Tables;
+use synod_governance::protocol::Feature;
 use synod_kv::{EntryRefused, State};
 use synod_ledger::{
     AdminRecord, BlockTooLarge, Certificate, Checkpoint, Content, Draft, EpochPublic, GenesisPublic, JobPool,
@@ -278,7 +279,10 @@ impl Seals {
         change: PublicChange,
         governance: Governance,
     ) -> Result<Position, BlockTooLarge> {
-        let sealed = parent.sealer.recovery(&parent.tip, moment, salt, admin, change)?;
+        let mut sealed = parent.sealer.recovery(&parent.tip, moment, salt, admin, change)?;
+        if !parent.mode.has(Feature::SignedDecisions) {
+            sealed = parent.sealer.self_signed(sealed);
+        }
         Ok(position(parent, sealed).with_governance(governance))
     }
 

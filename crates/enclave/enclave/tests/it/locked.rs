@@ -1,13 +1,14 @@
 //! Nodes without keys restore them together.
 
 use synod_crypto::x509::{Validity, applicant_certificate, organisation_certificate};
-use synod_crypto::{ActorKey, Certificate, NodeKey, ServiceKey, SessionKeys, VerifyingKey};
+use synod_crypto::{ActorKey, Certificate, NodeKey, ServiceKey, SessionKeys};
 use synod_enclave::{Answer, LockedError, LockedNode, ProvisionError};
 use synod_governance::Role;
-use synod_ledger::{SealedBlock, check_genesis};
+use synod_governance::protocol::{PROTOCOL_7, PROTOCOL_8};
+use synod_ledger::{AdminRecord, Moment, PublicChange, SealedBlock, Sealer, check_genesis};
 use synod_node::Genesis;
 use synod_types::boundary::LogRecord;
-use synod_types::{Decode, Digest, Epoch, NodeId, Time};
+use synod_types::{Decode, Digest, Epoch, NodeId, Time, View};
 use tokio::io::duplex;
 
 use crate::world::{platform, stored};
@@ -19,12 +20,17 @@ struct Network {
     genesis: LogRecord,
     id: Digest,
     nodes: [NodeKey; 3],
-    service: VerifyingKey,
+    service: ServiceKey,
 }
 
 impl Network {
     fn new() -> Self {
+        Self::under(None)
+    }
+
+    fn under(protocol: Option<u32>) -> Self {
         let mut genesis = Genesis::new("network", Time(1)).unwrap();
+        genesis.constitution.protocol = protocol;
         let nodes = [(); 3].map(|()| NodeKey::generate());
         for (slot, node) in (1..).zip(&nodes) {
             let owner = organisation_certificate(&ActorKey::generate(), &format!("actor {slot}"), VALIDITY);
@@ -36,7 +42,7 @@ impl Network {
         let (service, session) = (ServiceKey::generate(), SessionKeys::generate(Epoch(1)));
         let genesis = genesis.seal(&[synod_log::kit()], &service, &session, [7; 32]).unwrap();
         let (_, tip) = check_genesis(&SealedBlock::from_bytes(&genesis.payload).unwrap()).unwrap();
-        Self { genesis, id: tip.network, nodes, service: service.verifying_key().clone() }
+        Self { genesis, id: tip.network, nodes, service }
     }
 
     fn locked(&self, node: usize) -> LockedNode {
@@ -66,7 +72,7 @@ async fn nodes_of_two_of_three_actors_restore_the_keys() {
     for (one, other) in [(0, 1), (1, 2), (2, 0)] {
         assert!(ask(&nodes[one], &nodes[other]).await.unwrap().is_none());
         let restored = nodes[one].restored().unwrap();
-        assert_eq!(restored.keys.service.verifying_key(), &network.service);
+        assert_eq!(restored.keys.service.verifying_key(), network.service.verifying_key());
         assert_eq!(restored.slot, NodeId(one as u64 + 1));
     }
 }
@@ -91,4 +97,25 @@ fn ledgers_of_other_networks_are_refused() {
     let ledger = stored(vec![other.genesis.clone()]);
     let refused = LockedNode::new(network.id, certificate(key), key.clone(), &[], platform().into(), &ledger).err();
     assert!(matches!(refused, Some(LockedError::Ledger)), "{refused:?}");
+}
+
+/// The host signs the header with a key of its own. It could copy the signature of the root from any block.
+#[test]
+fn a_self_signed_recovery_is_refused_under_protocol_8() {
+    for (protocol, is_refused) in [(PROTOCOL_7, false), (PROTOCOL_8, true)] {
+        let network = Network::under(Some(protocol));
+        let (_, tip) = check_genesis(&SealedBlock::from_bytes(&network.genesis.payload).unwrap()).unwrap();
+        let elected = tip.after_engine_entry(tip.index.next(), View(2)).unwrap();
+        let forger = NodeKey::generate();
+        let change =
+            PublicChange { nodes: Some([(NodeId(4), forger.verifying_key().clone())].into()), ..Default::default() };
+        let sealer = Sealer::new(NodeId(4), forger, network.service.clone(), SessionKeys::generate(Epoch(1)));
+        let moment = Moment { view: View(2), time: Time(2), committed: tip.seqno };
+        let recovery = sealer.recovery(&elected, moment, [3; 32], &AdminRecord::default(), change).unwrap();
+
+        let ledger = stored(vec![network.genesis.clone(), sealer.self_signed(recovery).block.to_record()]);
+        let key = &network.nodes[0];
+        let locked = LockedNode::new(network.id, certificate(key), key.clone(), &[], platform().into(), &ledger);
+        assert_eq!(matches!(locked, Err(LockedError::Ledger)), is_refused, "protocol {protocol}");
+    }
 }

@@ -26,7 +26,7 @@ use rustls::ServerConfig;
 use synod_crypto::rotated::validity_of;
 use synod_crypto::slot::slot_of;
 use synod_crypto::x509::applicant_certificate;
-use synod_crypto::{Certificate, LedgerKeys, NetworkKeys, NodeKey, VerifyingKey};
+use synod_crypto::{Certificate, LedgerKeys, NetworkKeys, NodeKey, SecretRefused, VerifyingKey};
 use synod_governance::Tables;
 use synod_kv::State;
 use synod_ledger::{BlockKind, GovernancePublic, KeyHistory, SealedBlock, check_alone, check_genesis};
@@ -97,6 +97,8 @@ pub enum LockedError {
 /// What everyone can read in a ledger.
 struct PublicLedger {
     genesis: LogRecord,
+    /// The key in the genesis block, which all records split.
+    first_service: VerifyingKey,
     records: KeyRecords,
     /// The last recovery record.
     recovery: RecoveryRecord,
@@ -182,7 +184,10 @@ impl LockedNode {
         let ledger = self.ledger.as_ref().ok_or(ContinueError::Empty)?;
         let shares: Vec<_> = self.shares.lock().values().cloned().collect();
         let (last, history) = ledger.recovery.keys.combine(&shares)?;
-        // The record in a signed block matches these shares, so the keys are right.
+        // A self-signed recovery may have planted this record, with shares of the forger's own keys.
+        if *last.service.verifying_key() != ledger.first_service {
+            return Err(ContinueError::Keys(SecretRefused));
+        }
         Ok(ledger.records.unlock(self.network, last, &history)?)
     }
 
@@ -383,7 +388,8 @@ impl PublicLedger {
         if tip.network != network {
             return Err(LockedError::Ledger);
         }
-        let nodes = Arc::new(NodeKeys::new(public.keys.service.clone()));
+        let first_service = public.keys.service.clone();
+        let nodes = Arc::new(NodeKeys::new(first_service.clone()));
         let (mut keys, mut key_records) = (public.keys, KeyRecords::default());
         let mut history = KeyHistory::new(&keys);
         key_records.note(&first).map_err(malformed)?;
@@ -406,6 +412,9 @@ impl PublicLedger {
                 continue;
             }
             check_alone(&block, &history).map_err(|_| LockedError::Ledger)?;
+            if key_records.is_forged_recovery(&block) {
+                return Err(LockedError::Ledger);
+            }
             key_records.note(&block).map_err(malformed)?;
             if block.header.kind.is_governance() {
                 let public = GovernancePublic::from_bytes(&block.public).map_err(malformed)?;
@@ -422,6 +431,7 @@ impl PublicLedger {
         let tls = peer_tls(credentials, Arc::clone(&nodes), calendar.clone())?;
         Ok(Some(Self {
             genesis,
+            first_service,
             records: key_records,
             recovery,
             tables,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use synod_companion::reports::removed_asker;
+use synod_crypto::VerifyingKey;
 use synod_governance::protocol::Feature;
 use synod_governance::{Mode, Tables};
 use synod_ledger::{
@@ -163,6 +164,10 @@ impl Seals {
             EntryKind::Block => {
                 let block = decode(record)?;
                 let tip = check_block(&block, &parent.tip)?;
+                let is_recovery = block.header.kind == BlockKind::Recovery;
+                if is_recovery && block.self_signed_by().is_some() == parent.mode.has(Feature::SignedDecisions) {
+                    return Err(CheckRefused::FormatNotDecided);
+                }
                 let certification = certification_after(&block, parent)?;
                 (tip, Some(block), certification)
             }
@@ -306,10 +311,13 @@ impl Seals {
         match record.kind {
             EntryKind::Engine => opens_view,
             EntryKind::Configuration => change.is_some_and(|change| record.payload == change.to_bytes()),
-            EntryKind::Block => {
-                !opens_view && decode(record).is_ok_and(|block| check_alone(&block, &*self.key_history).is_ok())
-            }
+            EntryKind::Block => !opens_view && decode(record).is_ok_and(|block| self.is_signed_by_network(&block)),
         }
+    }
+
+    fn is_signed_by_network(&self, block: &SealedBlock) -> bool {
+        let was_listed = |key: VerifyingKey| self.key_history.had_key(block.header.signer, key.digest());
+        check_alone(block, &*self.key_history).is_ok() && block.self_signed_by().is_none_or(was_listed)
     }
 }
 
