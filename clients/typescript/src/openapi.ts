@@ -1147,7 +1147,7 @@ export interface components {
         Receipt: {
             /** @description Only for Ethereum. If it is present, the receipt proves this event, and nothing else of the event's transaction. */
             event?: components["schemas"]["EventProof"] | null;
-            /** @description A COSE_Sign1 message (RFC 9942, with CCF's profile). If certified, Synod's format that contains this message. */
+            /** @description A COSE_Sign1 message (RFC 9942, with CCF's profile), with the voters' certificate if they co-sign. With `certified`, Synod's own format. */
             receipt: components["schemas"]["Base64"];
             txid: components["schemas"]["TransactionId"];
             /** @description Only with the parameter `cosigners`. */
@@ -1610,7 +1610,7 @@ export interface operations {
     get_ethereum_receipt: {
         parameters: {
             query?: {
-                /** @description Add the voters' certificate, once it is recorded. The network must have co-signatures. */
+                /** @description Add the voters' certificate also for a transaction from before protocol 8. The network must have co-signatures. */
                 certified?: boolean;
                 /** @description Prove only the event with this `logIndex`. Without it, an organisation that has not submitted the transaction gets its first restricted event. */
                 log_index?: number;
@@ -2159,7 +2159,7 @@ export interface operations {
     get_receipt: {
         parameters: {
             query?: {
-                /** @description Add the voters' certificate, once it is recorded. The network must have co-signatures. */
+                /** @description Add the voters' certificate also for a transaction from before protocol 8. The network must have co-signatures. */
                 certified?: boolean;
                 /** @description The digest of voters that you trust. Implies `certified`: the gateway verifies that they, or their successors, have co-signed. */
                 cosigners?: components["schemas"]["Digest"];

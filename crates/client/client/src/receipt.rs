@@ -1,10 +1,12 @@
 //! Verifies receipts with only the service's certificate and its key history.
 
+use std::borrow::Cow;
+
 use rustls_pki_types::CertificateDer;
-use synod_crypto::{Certificate, CertificateRefused};
+use synod_crypto::{Certificate, CertificateRefused, VerifyingKey};
 use synod_ledger::{
     CertificateRefused as NotCertified, CertifiedReceipt, HistoryRefused, Receipt, ReceiptRefused, ServiceHistory,
-    VerifiedReceipt,
+    SignerHistory, VerifiedReceipt,
 };
 use synod_types::{Digest, NodeId, TxId};
 
@@ -25,11 +27,12 @@ pub enum ReceiptError {
     NotCertified(#[from] NotCertified),
 }
 
-/// A trusted certificate of the service, with the history of its keys if available.
+/// A trusted certificate of the service, with the histories of its keys and signers if available.
 #[derive(Clone, Debug)]
 pub struct Service {
     certificate: Certificate,
     history: Option<ServiceHistory>,
+    signers: SignerHistory,
 }
 
 /// A verified receipt, and the key that signed it.
@@ -62,15 +65,32 @@ impl Service {
     /// If there is no certificate, or its key did not sign the history.
     pub fn from_pem(text: &str) -> Result<Self, ReceiptError> {
         let certificate = Certificate::from_pem(text)?;
-        let history = ServiceHistory::from_pem(text, &certificate.verifying_key()?)?;
-        Ok(Self { certificate, history })
+        let key = certificate.verifying_key()?;
+        let history = ServiceHistory::from_pem(text, &key)?;
+        Ok(Self { certificate, history, signers: SignerHistory::from_pem(text, &key)? })
+    }
+
+    /// The keys of the service. Without a key history in the text, the certificate's key counts as the first one.
+    ///
+    /// # Errors
+    /// If the certificate is not a service certificate.
+    pub fn keys(&self) -> Result<ServiceHistory, ReceiptError> {
+        match &self.history {
+            Some(history) => Ok(history.clone()),
+            None => Ok(ServiceHistory::new(self.certificate.verifying_key()?)),
+        }
+    }
+
+    /// The voters and the nodes that the text names.
+    pub const fn signers(&self) -> &SignerHistory {
+        &self.signers
     }
 
     /// The first key of the service, if the text has a key history; otherwise that of the certificate.
     ///
     /// # Errors
     /// If the certificate is not a service certificate.
-    pub fn first_key(&self) -> Result<synod_crypto::VerifyingKey, ReceiptError> {
+    pub fn first_key(&self) -> Result<VerifyingKey, ReceiptError> {
         match self.history.as_ref().and_then(|history| history.terms().next()) {
             Some((term, _)) => Ok(term.key.clone()),
             None => Ok(self.certificate.verifying_key()?),
@@ -78,15 +98,30 @@ impl Service {
     }
 
     /// Verifies a receipt under the certificate's key. With a key history, earlier keys are accepted for the
-    /// transactions of their term. The certificate of a certified receipt is ignored: see [`Self::verify_certified`].
+    /// transactions of their term. If the text names voters for the transaction, the receipt must carry their certificate.
     ///
     /// # Errors
     /// If the receipt is invalid.
     pub fn verify(&self, receipt: &[u8]) -> Result<Verification, ReceiptError> {
-        match CertifiedReceipt::from_file(receipt) {
-            Ok(certified) => self.verify_signed(&certified.receipt),
-            Err(NotCertified::Missing) => self.verify_signed(receipt),
-            Err(malformed) => Err(malformed.into()),
+        Ok(self.verify_with_cosigners(receipt)?.0)
+    }
+
+    /// Like [`Self::verify`], and returns who has co-signed. That is `None` if the text names no voters for the transaction.
+    ///
+    /// # Errors
+    /// If the receipt is invalid.
+    pub fn verify_with_cosigners(&self, receipt: &[u8]) -> Result<(Verification, Option<Certification>), ReceiptError> {
+        let verified = self.verify_signed(&without_certificate(receipt)?)?;
+        let mut refused = None;
+        for trusted in self.signers.cosigners_of(verified.receipt.txid.seqno) {
+            match certification(receipt, verified.receipt.root, trusted) {
+                Ok(certification) => return Ok((verified, Some(certification))),
+                Err(reason) => refused = Some(reason),
+            }
+        }
+        match refused {
+            Some(reason) => Err(reason.into()),
+            None => Ok((verified, None)),
         }
     }
 
@@ -100,14 +135,9 @@ impl Service {
         receipt: &[u8],
         trusted: Digest,
     ) -> Result<(Verification, Certification), ReceiptError> {
-        let verified = self.verify(receipt)?;
-        let proof = CertifiedReceipt::from_file(receipt)?.proof;
-        proof.verify(verified.receipt.root, trusted)?;
-        let signers = proof.certificate.signatures.iter().map(|(node, _)| *node).collect();
-        Ok((
-            verified,
-            Certification { signers, voters: proof.cosigners.nodes().len(), cosigners: proof.cosigners.digest() },
-        ))
+        let verified = self.verify_signed(&without_certificate(receipt)?)?;
+        let certification = certification(receipt, verified.receipt.root, trusted)?;
+        Ok((verified, certification))
     }
 
     fn verify_signed(&self, receipt: &[u8]) -> Result<Verification, ReceiptError> {
@@ -123,13 +153,31 @@ impl Service {
     }
 }
 
-/// Verifies a receipt under one key, regardless of the key's term.
+/// Verifies that the voters `trusted`, or their successors, have certified the `root` of `receipt`.
+fn certification(receipt: &[u8], root: Digest, trusted: Digest) -> Result<Certification, NotCertified> {
+    let proof = CertifiedReceipt::from_file(receipt)?.proof;
+    proof.verify(root, trusted)?;
+    let signers = proof.certificate.signatures.iter().map(|(node, _)| *node).collect();
+    Ok(Certification { signers, voters: proof.cosigners.nodes().len(), cosigners: proof.cosigners.digest() })
+}
+
+/// The part of `receipt` that the service has signed.
+fn without_certificate(receipt: &[u8]) -> Result<Cow<'_, [u8]>, NotCertified> {
+    match CertifiedReceipt::from_file(receipt) {
+        Ok(certified) => Ok(Cow::Owned(certified.receipt.into())),
+        Err(NotCertified::Missing) => Ok(Cow::Borrowed(receipt)),
+        Err(malformed) => Err(malformed),
+    }
+}
+
+/// Verifies a receipt under one key, regardless of the key's term. A certificate alone names no voters, so co-signatures are not
+/// verified: [`Service::verify`] does that.
 ///
 /// # Errors
 /// If the certificate is not a service certificate, or the receipt is invalid under its key.
 pub fn verify_receipt(bytes: &[u8], service: &CertificateDer<'_>) -> Result<VerifiedReceipt, ReceiptError> {
     let key = Certificate::from_der(service.to_vec())?.verifying_key()?;
-    Ok(Receipt::verify(bytes, &key)?)
+    Ok(Receipt::verify(&without_certificate(bytes)?, &key)?)
 }
 
 #[cfg(test)]

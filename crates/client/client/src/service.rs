@@ -6,7 +6,7 @@ use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use synod_crypto::rotated::{check_service, is_endorsed};
 use synod_crypto::{Certificate, VerifyingKey};
-use synod_ledger::ServiceHistory;
+use synod_ledger::{ServiceHistory, SignerHistory, VoterTerm};
 use synod_types::{NodeId, Time, TxId};
 
 use crate::{Client, ClientError, ReceiptError, Request, Response, Service, now};
@@ -23,6 +23,8 @@ pub struct ServiceCertificates {
     pub history: ServiceHistory,
     /// Whether the pinned key has been replaced.
     pub is_new: bool,
+    /// The voters that certify receipts.
+    terms: Vec<VoterTerm>,
     text: String,
 }
 
@@ -86,7 +88,8 @@ impl ServiceCertificates {
         let no_history = "no key history signed by the current service key";
         let text = String::from_utf8(text.to_vec()).map_err(|_| unreadable)?;
         let history = ServiceHistory::from_pem(&text, &key).ok().flatten().ok_or(no_history)?;
-        Ok(Self { certificate, endorsements, history, is_new, text })
+        let signers = SignerHistory::from_pem(&text, &key).map_err(|_| "voters that the service has not signed")?;
+        Ok(Self { certificate, endorsements, history, is_new, terms: signers.terms, text })
     }
 }
 
@@ -137,9 +140,8 @@ fn latest(answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
         |(node, answer): &NodeAnswer| answer.as_ref().ok().map(|(certificates, _)| (*node, certificates.clone()));
     let told: Vec<_> = answers.iter().filter_map(known).collect();
     let leads = |one: &ServiceCertificates| told.iter().find(|(_, other)| !one.history.follows(&other.history));
-    let Some(certificates) =
-        told.iter().find(|(_, one)| leads(one).is_none()).map(|(_, certificates)| certificates.clone())
-    else {
+    let newest: Vec<_> = told.iter().filter(|(_, one)| leads(one).is_none()).collect();
+    let Some((first_node, _)) = newest.first() else {
         return Err(match told.first().and_then(|(_, one)| leads(one)) {
             Some((node, _)) => {
                 let what =
@@ -149,6 +151,14 @@ fn latest(answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
             None => answers.into_iter().find_map(|(_, answer)| answer.err()).unwrap_or(ClientError::NoNodes),
         });
     };
+    // Every node has the service's key, so a single one could name its own voters, or none.
+    let has_majority =
+        |one: &ServiceCertificates| 2 * told.iter().filter(|(_, other)| other.terms == one.terms).count() > told.len();
+    let Some((_, certificates)) = newest.iter().find(|(_, one)| has_majority(one)) else {
+        let what = "voters that most nodes do not confirm: try again, because they may be changing";
+        return Err(ClientError::InvalidResponse { node: *first_node, what: what.into() });
+    };
+    let certificates = certificates.clone();
     let knows = |(node, answer): NodeAnswer| {
         let answer = answer.map(|(certificates, at)| KnownKey { key: certificates.history.in_force().key.clone(), at });
         NodeKeyReport { node, answer }
@@ -247,6 +257,23 @@ mod tests {
         assert_eq!(read(&certificates(&key(2), &by), &key(1)), Err(NONE));
         let of_another = history(&key(3), &by).to_pem(&ServiceIdentity::new(key(3)));
         assert_eq!(read(&(certificates(&key(2), &by) + &of_another), &key(1)), Err(NONE));
+    }
+
+    #[test]
+    fn one_node_cannot_name_its_own_voters() {
+        let service = key(1);
+        let answer = |node, voters: Option<u8>| -> NodeAnswer {
+            let term = |voters| VoterTerm { first: Seqno(0), last: None, cosigners: synod_types::Digest([voters; 32]) };
+            let signers = SignerHistory { terms: voters.map(term).into_iter().collect(), first_node_keys: Vec::new() };
+            let text = text(&service, &[]) + &signers.to_pem(&ServiceIdentity::new(service.clone()));
+            let certificates = ServiceCertificates::read(text.as_bytes(), service.verifying_key(), NOW).unwrap();
+            (NodeId(node), Ok((certificates, txid(5))))
+        };
+        for lie in [Some(6), None] {
+            let found = latest(vec![answer(1, lie), answer(2, Some(7)), answer(3, Some(7))]).unwrap();
+            assert_eq!(found.certificates.terms[0].cosigners.0, [7; 32]);
+            assert!(latest(vec![answer(1, lie), answer(2, Some(7))]).is_err());
+        }
     }
 
     #[test]

@@ -45,6 +45,7 @@ mod redact;
 mod seal;
 mod signed_batch;
 mod signed_request;
+mod signer_history;
 mod signers;
 mod tip;
 mod verify;
@@ -75,6 +76,7 @@ pub use signed_batch::{
     BATCH_REQUESTS_MAX, BATCH_SIGNATURE_BYTES_MAX, REQUEST_SIGNATURE_BYTES_MAX, RequestBatch, RequestSignature,
 };
 pub use signed_request::{SignedMessage, SignedRequest};
+pub use signer_history::{SignerHistory, VoterTerm};
 pub use signers::{KeyHistory, MaySign, Signers};
 pub use tip::Tip;
 pub use verify::{Failure, FailureReason, Report, TornTail, VerifiedEntry, Verifier};

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use synod_attest::Binding;
 use synod_crypto::{DecryptionKey, SessionKeys};
 use synod_kv::State;
-use synod_ledger::Checkpoint;
+use synod_ledger::{Checkpoint, SignerHistory};
 use synod_link::Lane;
 use synod_types::boundary::{Append, FreeSpace, LedgerRange, LogRecord, ReadFailed, Ticket};
 use synod_types::{ActorId, Digest, Epoch, LogIndex, NodeId, Time, TxId, Untrusted};
@@ -197,6 +197,8 @@ pub enum Action {
     },
     /// The transaction of the last `Committed` gave the service a new identity. The response follows later.
     ServiceRotated(NewService),
+    /// Publish this history for verifiers, in place of the one that [`crate::Node::signer_history`] has returned at the start.
+    SignersChanged(SignerHistory),
     /// A committed block yields this key for the credentials of sources. Earlier ones stay valid.
     CredentialKeyAdded(DecryptionKey),
     /// An epoch with these session keys has begun. Nodes that start need them to open the ledger.

@@ -30,7 +30,7 @@ use std::time::Duration;
 use synod_consensus::{Consensus, Effect};
 use synod_governance::Request;
 use synod_governance::gate::Inventory;
-use synod_ledger::JobPool;
+use synod_ledger::{JobPool, SignerHistory};
 use synod_types::boundary::{FreeSpace, LogRecord, ReadFailed, Ticket};
 use synod_types::{LogIndex, NodeId, Time, Untrusted, View};
 
@@ -343,6 +343,11 @@ impl Node {
     /// The governance tables.
     pub const fn governance_tables(&self) -> &GovernanceTables {
         self.cx.governance()
+    }
+
+    /// The voters and the nodes up to the last committed entry.
+    pub fn signer_history(&self) -> SignerHistory {
+        self.cx.log().signer_history()
     }
 
     /// The voters of consensus; none until peers have confirmed this node's disk.

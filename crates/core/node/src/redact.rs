@@ -77,6 +77,7 @@ impl fmt::Debug for Action {
             }
             Self::CredentialKeyAdded(key) => f.debug_tuple("CredentialKeyAdded").field(key.encryption_key()).finish(),
             Self::ServiceRotated(service) => f.debug_tuple("ServiceRotated").field(service.verifying_key()).finish(),
+            Self::SignersChanged(signers) => f.debug_tuple("SignersChanged").field(signers).finish(),
             Self::OldKeys(report) => report.fmt(f),
             Self::EpochBegan(keys) => f.debug_tuple("EpochBegan").field(&keys.epoch).finish(),
             Self::GovernanceCommitted(governed) => f.debug_tuple("GovernanceCommitted").field(governed).finish(),

@@ -127,7 +127,8 @@ fn seal(genesis: &Genesis, service: &ServiceKey, kits: &[AdapterKit]) -> Result<
         .seal(kits, service, &genesis.generate_session_keys(), random_bytes())
         .hint("synod constitution check FILE checks a constitution")?;
     let block = synod_ledger::SealedBlock::from_bytes(&record.payload).expect("it was sealed just now");
-    let service_certificate = service_certificate(service, Validity::endless(now())).to_pem();
+    let certificate = service_certificate(service, Validity::endless(now()));
+    let service_certificate = certificate.to_pem() + &genesis.founders_pem(&record, service);
     Ok((Founded { network: block.header.network, service_certificate }, record))
 }
 

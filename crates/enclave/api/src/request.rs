@@ -8,6 +8,7 @@ mod changes;
 mod endpoints;
 mod plans;
 mod reads;
+mod receipts;
 mod writes;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -164,7 +165,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
         Route::Status => later(async move { exchange.status().await }),
         Route::Transaction(txid) => later(async move { exchange.query(Query::Transaction(txid)).await }),
         Route::TransactionAt(seqno) => later(async move { exchange.query(Query::TransactionAt(seqno)).await }),
-        Route::Receipt(txid) => later(async move { exchange.query(Query::Receipt(txid, actor.id)).await }),
+        Route::Receipt(txid) => later(async move { exchange.receipt(txid).await }),
         Route::CertifiedReceipt(txid) => later(async move { exchange.certified_receipt(txid).await }),
         Route::Service => later(async move { exchange.read_certificates().await }),
         Route::CredentialKey => later(async move { exchange.read_credential_key().await }),

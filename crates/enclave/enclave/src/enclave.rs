@@ -604,11 +604,12 @@ fn resume(
         start.push(record.map_err(EnclaveError::LedgerUnreadable)?)?;
         disputed_snapshot = replay(&mut start, &mut worker, &mut publisher)?.or(disputed_snapshot);
     }
-    let Publisher { service, nodes, keys, .. } = &publisher;
-    check_listed(own, nodes)?;
+    check_listed(own, &publisher.nodes)?;
     handle.begin_after(start.commit_point());
     let snapshot = start.snapshot_facts().cloned();
     let mut node = start.finish(clock.now(), setup.vote)?;
+    publisher.publish(Action::SignersChanged(node.signer_history()));
+    let Publisher { service, keys, .. } = &publisher;
     // Members may have added adapters since the genesis block.
     adapters_named(&setup.adapters, node.governance_tables().adapters().iter().map(String::as_str))?;
     node.handle(clock.now(), Event::Holding(Holding::adapters(setup.adapters.iter().map(|kit| kit.name))));

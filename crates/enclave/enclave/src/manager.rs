@@ -236,9 +236,10 @@ impl Manager {
                     self.publisher.publish(action);
                 }
                 Action::OldKeys(report) => self.publisher.keys.session.update(report),
-                Action::GovernanceCommitted(_) | Action::StateCompared { .. } | Action::CredentialKeyAdded(_) => {
-                    self.publisher.publish(action)
-                }
+                Action::GovernanceCommitted(_)
+                | Action::StateCompared { .. }
+                | Action::CredentialKeyAdded(_)
+                | Action::SignersChanged(_) => self.publisher.publish(action),
                 Action::PeersChanged(nodes) => self.publisher.nodes.keep(nodes),
                 Action::Availability(serving) => {
                     if serving == Availability::Removed {

@@ -57,6 +57,10 @@ impl Publisher {
             }
             Action::Committed { txid, time } => service.committed.record_block(txid, time),
             Action::ServiceRotated(next) => rotate(next),
+            Action::SignersChanged(signers) => {
+                rotation.publish_signers(signers.clone());
+                *service.committed.signers.lock() = signers;
+            }
             Action::CredentialKeyAdded(key) => add_credential_key(key),
             Action::EpochBegan(session) => keys.session.extend(&[session]),
             Action::GovernanceCommitted(governed) => {

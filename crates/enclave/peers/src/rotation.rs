@@ -7,7 +7,7 @@ use rustls::pki_types::CertificateDer;
 use synod_crypto::Certificate;
 use synod_crypto::rotated::{endorsement, is_endorsed, reissued};
 use synod_crypto::x509::{NameRefused, Validity, service_certificate};
-use synod_ledger::{ServiceHistory, ServiceIdentity};
+use synod_ledger::{ServiceHistory, ServiceIdentity, SignerHistory};
 use synod_node::NewService;
 use synod_transport::{Credentials, ENDORSEMENTS_MAX, Lock};
 use synod_types::{NodeId, Time};
@@ -22,6 +22,7 @@ pub struct Rotation {
     /// Oldest first.
     keys: Vec<Arc<ServiceIdentity>>,
     history: ServiceHistory,
+    signers: SignerHistory,
     /// When the current key took effect.
     since: Time,
     credentials: Credentials,
@@ -52,7 +53,8 @@ impl Rotation {
     pub fn new(setup: RotationSetup) -> Self {
         let RotationSetup { node, slot, first, since, credentials, nodes, published } = setup;
         let history = ServiceHistory::new(first.verifying_key().clone());
-        let rotation = Self { node, slot, keys: vec![first], history, since, credentials, nodes, published };
+        let signers = SignerHistory::default();
+        let rotation = Self { node, slot, keys: vec![first], history, signers, since, credentials, nodes, published };
         *rotation.published.lock() = rotation.certificates(&[]);
         rotation
     }
@@ -67,6 +69,12 @@ impl Rotation {
         let endorsements = self.endorsements();
         self.show(&endorsements);
         *self.published.lock() = self.certificates(&endorsements);
+    }
+
+    /// Publishes these `signers` with the certificates.
+    pub fn publish_signers(&mut self, signers: SignerHistory) {
+        self.signers = signers;
+        *self.published.lock() = self.certificates(&self.endorsements());
     }
 
     /// Presents a certificate of the current key from the next handshake on, if the service issued the node's own
@@ -118,11 +126,11 @@ impl Rotation {
     }
 
     /// The service certificates for clients, in PEM: the current self-signed certificate, its endorsements, and the
-    /// signed history of keys.
+    /// signed histories of keys and signers.
     fn certificates(&self, endorsements: &[Certificate]) -> String {
         let own = service_certificate(self.in_force().key(), self.validity());
         let certificates: String = std::iter::once(&own).chain(endorsements).map(Certificate::to_pem).collect();
-        certificates + &self.history.to_pem(self.in_force())
+        certificates + &self.history.to_pem(self.in_force()) + &self.signers.to_pem(self.in_force())
     }
 
     /// The validity period of certificates that the current key signs for itself: the same on all nodes.

@@ -156,6 +156,7 @@ impl World {
                 let told = self.machines[&node].process.as_ref().map_or(Seqno(0), |process| process.told);
                 self.truth.rotated(node, told, service.verifying_key())?;
             }
+            Action::SignersChanged(_) => {}
             Action::CredentialKeyAdded(key) => {
                 self.credential_keys.insert(key.encryption_key().digest());
             }

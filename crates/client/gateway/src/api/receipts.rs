@@ -37,7 +37,7 @@ struct ById {
 #[serde(deny_unknown_fields)]
 struct ReceiptById {
     txid: TransactionId,
-    /// Add the voters' certificate, once it is recorded. The network must have co-signatures.
+    /// Add the voters' certificate also for a transaction from before protocol 8. The network must have co-signatures.
     certified: Option<bool>,
     /// The digest of voters that you trust. Implies `certified`: the gateway verifies that they, or their successors, have co-signed.
     cosigners: Option<Digest>,
@@ -53,7 +53,7 @@ struct ByHash {
     login: Option<Login>,
     /// Prove only the event with this `logIndex`. Without it, an organisation that has not submitted the transaction gets its first restricted event.
     log_index: Option<u64>,
-    /// Add the voters' certificate, once it is recorded. The network must have co-signatures.
+    /// Add the voters' certificate also for a transaction from before protocol 8. The network must have co-signatures.
     certified: Option<bool>,
 }
 
@@ -84,7 +84,7 @@ enum TransactionStatus {
 #[derive(Serialize, JsonSchema)]
 struct Receipt {
     txid: TransactionId,
-    /// A COSE_Sign1 message (RFC 9942, with CCF's profile). If certified, Synod's format that contains this message.
+    /// A COSE_Sign1 message (RFC 9942, with CCF's profile), with the voters' certificate if they co-sign. With `certified`, Synod's own format.
     receipt: Base64,
     /// Only for Ethereum. If it is present, the receipt proves this event, and nothing else of the event's transaction.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -125,9 +125,10 @@ pub struct BitcoinRecoverArgs {
 
 const RESERVES_EXAMPLE: &str = "\
 Example:
+  synod node service --out voters.crt
   synod bitcoin reserves --json > reserves.json
-  synod receipt get $(jq -r .txid reserves.json) --certified --out reserves.receipt
-  synod receipt verify reserves.receipt --bitcoin reserves.json --genesis LEDGER_DIR";
+  synod receipt get $(jq -r .txid reserves.json) --out reserves.receipt
+  synod receipt verify reserves.receipt --bitcoin reserves.json --service voters.crt";
 
 const KEYS_EXAMPLE: &str = r#"Example:
   bitcoin-cli scantxoutset start "[\"$(synod bitcoin beacon --descriptor vault.txt)\"]" |

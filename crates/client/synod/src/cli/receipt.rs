@@ -11,6 +11,8 @@ use super::NetworkArgs;
 #[derive(Debug, Subcommand)]
 pub enum ReceiptCommand {
     /// Fetch the receipt of a committed transaction (COSE, RFC 9942).
+    ///
+    /// With co-signatures, it carries the voters' certificate, which no single node can forge.
     Get(ReceiptGetArgs),
     /// Fetch the receipt of one Ethereum event, which shows nothing else of its transaction.
     ///
@@ -29,6 +31,9 @@ pub enum ReceiptCommand {
     ///
     /// A file from synod node service --out also lists earlier keys, which are accepted for the transactions of their
     /// term only. A single certificate does not contain the term of its key.
+    ///
+    /// If the file names voters for the transaction, the receipt must carry their certificate. With --json, "certified" is then
+    /// {"signers", "voters", "cosigners"}, and otherwise null.
     Verify(Box<ReceiptVerifyArgs>),
 }
 
@@ -40,7 +45,7 @@ pub struct ReceiptGetArgs {
     pub network: NetworkArgs,
     /// The transaction, as in 2.14.
     pub txid: synod_types::TxId,
-    /// Add the certificate of the voters' co-signatures, which no single node can forge. The result is not COSE.
+    /// Add the voters' certificate also to the receipt of a transaction from before protocol 8. The result is not COSE.
     #[arg(long)]
     pub certified: bool,
     /// Write the receipt to this file instead of printing it in hexadecimal.
@@ -64,7 +69,7 @@ pub struct ReceiptEventArgs {
     /// A token of synod_login, unless your organisation reads the event itself.
     #[arg(long, env = "SYNOD_LOGIN", hide_env_values = true, value_name = "TOKEN")]
     pub login: Option<String>,
-    /// Add the certificate of the voters' co-signatures, which no single node can forge.
+    /// Add the voters' certificate also under a protocol before 8.
     #[arg(long)]
     pub certified: bool,
     /// Write the receipt to this new file instead of printing it.
@@ -85,8 +90,7 @@ pub struct ReceiptVerifyArgs {
     pub network: Option<PathBuf>,
     /// Require a certificate of the voters in the genesis block of this ledger, or of their certified successors.
     ///
-    /// Only the first file in the directory is read. With --json, "certified" is {"signers", "voters", "cosigners"}; without this option or
-    /// --cosigners, it is null.
+    /// They replace the voters that the service's file names. Only the first file in the directory is read.
     #[arg(long, value_name = "LEDGER_DIR")]
     pub genesis: Option<PathBuf>,
     /// Like --genesis, for the voters with this digest, which synod node status shows.

@@ -58,23 +58,28 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     let trusted = args.genesis.as_deref().map(first_voters).transpose()?.or(args.cosigners.map(|it| Digest(it.0)));
     let (Verification { receipt: verified, key, until }, certified) = match trusted {
         Some(trusted) => service.verify_certified(&bytes, trusted).map(|(verified, by)| (verified, Some(by))),
-        None => service.verify(&bytes).map(|verified| (verified, None)),
+        None => service.verify_with_cosigners(&bytes),
     }
     .map_err(refused)?;
     if txid.is_some_and(|txid| txid != verified.txid.to_string()) {
         let what = format!("the file names another transaction than its receipt, which is for {}", verified.txid);
         return Err(Failure::new(what, ALTERED));
     }
-    if certified.is_none() && CertifiedReceipt::from_file(&bytes).is_ok() {
-        eprintln!("hint: the receipt has a certificate; to verify it, add --genesis LEDGER_DIR or --cosigners DIGEST");
-    }
     let proven = match &event {
         Some(event) => Some(proven_event(args, event, &verified)?),
         None => proven(args, &verified)?,
     };
-    if args.bitcoin.is_some() && certified.is_none() {
-        eprintln!("warning: one lying node could have made this receipt, because no certificate was verified");
-        eprintln!("hint: fetch it with --certified, and verify it with --genesis LEDGER_DIR");
+    if certified.is_none() {
+        let what = "the service's file names no voters for this transaction, so one node could have made the receipt";
+        let hint =
+            "use a new file from synod node service --out; if that names none either, name them with --cosigners";
+        // A vault exists only with co-signatures.
+        if args.bitcoin.is_some() {
+            return Err(Failure::new(what, hint));
+        }
+        if !service.signers().terms.is_empty() || CertifiedReceipt::from_file(&bytes).is_ok() {
+            eprintln!("warning: {what}\nhint: {hint}");
+        }
     }
     let claims = verified.claims.map(|claims| claims.to_hex());
     if json {
@@ -302,12 +307,12 @@ fn refused(error: ReceiptError) -> Failure {
             "the service did not use the signing key at that time: do not rely on the receipt, and inform the members"
         }
         ReceiptError::NotCertified(CertificateRefused::Missing) => {
-            "fetch it with synod receipt get --certified, or synod receipt event --certified; if the nodes cannot provide that, \
-            do not rely on it"
+            "do not rely on it: fetch it again, with --certified if it is older than protocol 8; if members have switched \
+            co-signatures off, use a new file from synod node service --out"
         }
         ReceiptError::NotCertified(CertificateRefused::OtherVoters) => {
-            "with --cosigners, name voters of this network from before the transaction, and from after any recovery or change of \
-            voters without co-signatures before it. If that fails, do not rely on the receipt"
+            "use a new file from synod node service --out; with --cosigners, name voters from before the transaction, and from after \
+            any recovery or change of voters without co-signatures before it. If that fails, do not rely on the receipt"
         }
         ReceiptError::Receipt(ReceiptRefused::Malformed { .. })
         | ReceiptError::NotCertified(CertificateRefused::Malformed) => {

@@ -53,7 +53,8 @@ pub fn found_with(
     }
     let record = seal(&genesis, &service, &session_keys)?;
 
-    write(&dir.path().join(SERVICE_CERTIFICATE), service_certificate.to_pem().as_bytes(), Access::Public)?;
+    let pinned = service_certificate.to_pem() + &genesis.founders_pem(&record, &service);
+    write(&dir.path().join(SERVICE_CERTIFICATE), pinned.as_bytes(), Access::Public)?;
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
     for (id, key) in keys {
         let node = NodeDir::new(dir.node(id.0).path());

@@ -6,7 +6,9 @@ use std::process::{Command, Stdio};
 
 use crate::common::{Network, call, content, moment, request};
 use bytes::Bytes;
-use synod_ledger::{AdminRecord, Content, NO_CLAIMS, PublicChange, Receipt, SealedBlock, governance_claims, open};
+use synod_ledger::{
+    AdminRecord, CertifiedReceipt, Content, NO_CLAIMS, PublicChange, Receipt, SealedBlock, governance_claims, open,
+};
 use synod_types::{Digest, Seqno};
 
 #[test]
@@ -80,6 +82,16 @@ fn cases(network: &Network) -> Vec<Case> {
     let admin = AdminRecord { write_set: Bytes::from_static(b"w"), detail: Bytes::new() };
     let made = network.node(1).governance(&tip, moment(&tip, tip.open_view), &admin, PublicChange::default()).unwrap();
     add("governance block", &made.block, tip.seqno.plus(1), governance_claims(&made.block.public));
+
+    let Case { receipt, claims, .. } = &cases[2];
+    let certified = CertifiedReceipt { receipt: receipt.clone().into(), proof: crate::certificates::proof().0 };
+    let cose = certified.to_cose().unwrap();
+    assert_eq!(CertifiedReceipt::from_file(&cose), Ok(certified));
+    assert!(
+        (0..cose.len())
+            .all(|end| CertifiedReceipt::from_file(&cose[..end]).map(|it| it.receipt) != Ok(receipt.clone().into()))
+    );
+    cases.push(Case { name: "with a certificate".into(), receipt: cose, claims: *claims, valid: true });
 
     // Each part of a receipt changed: what proves it to us proves it to them.
     let whole = cases[2].receipt.clone();

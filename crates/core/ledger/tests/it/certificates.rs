@@ -34,7 +34,7 @@ fn certificate(by: &Cosigners, next: &Cosigners, root: Digest, signers: RangeInc
 }
 
 /// Voters 1 to 4 have handed over to 2 to 5, which have certified the block after [`ROOT`].
-fn proof() -> (RootProof, Digest) {
+pub fn proof() -> (RootProof, Digest) {
     let (first, cosigners, tree) = (voters(1, "abcd"), voters(2, "bcde"), Digest([8; 32]));
     let handovers =
         vec![Handover { certificate: certificate(&first, &cosigners, Digest([3; 32]), 1..=3), from: first.clone() }];

@@ -143,7 +143,7 @@ impl Certificates {
             self.record_at = None;
             return false;
         };
-        if latest.statement.seqno > recorded.seqno {
+        if latest.statement.seqno > recorded.seqno || last.certification.voter_terms().owes_certificate() {
             // An epoch that must end waits for the record, and so do all writes.
             let due = if last.epoch.must_end() { now } else { now.after(RECORD_DELAY) };
             self.record_at = Some(self.record_at.map_or(due, |earlier| earlier.min(due)));

@@ -14,8 +14,12 @@ use crate::log::credential_keys;
 impl Context {
     /// Commits the next entry in the chain, and returns it for the other steps of its commit.
     pub fn commit_next(&mut self) -> Position {
+        let terms_before = self.log.chain.committed().certification.voter_terms().clone();
         let position = self.log.chain.commit_next();
         self.routes.note_committed(position.record.payload.len());
+        if position.certification.voter_terms().differ_from(&terms_before) {
+            self.emit(Action::SignersChanged(self.log.signer_history()));
+        }
         position
     }
 
@@ -56,6 +60,8 @@ impl Context {
             let service = NewService { identity: Arc::clone(position.sealer.service()), decided: txid, time };
             self.log.services.push(service.clone());
             self.emit(Action::ServiceRotated(service));
+            // Each recovery replaces the key, and verifiers need to know its node.
+            self.emit(Action::SignersChanged(self.log.signer_history()));
             self.report_credential_key(position);
         }
         if !self.governance.commit(position.record.index) {

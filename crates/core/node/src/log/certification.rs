@@ -52,6 +52,7 @@ use synod_types::{
     Seqno, encode_fields,
 };
 
+use crate::log::voter_terms::{FOUNDING, VoterTerms, certifying};
 use crate::precautions::CertificateNeed;
 
 /// The state after an entry. Cheap to clone.
@@ -77,6 +78,8 @@ pub struct Records {
     is_recovering: bool,
     /// The index and the size of each large block after `last`, from protocol 7 on.
     large_blocks: Vec<(LogIndex, u32)>,
+    /// The voters that certify receipts, from protocol 8 on.
+    voter_terms: VoterTerms,
 }
 
 impl Records {
@@ -121,18 +124,25 @@ encode_fields! {
 /// The flags in the encoding of [`Records`]. Up to protocol 6, only the first one occurs.
 const IS_RECOVERING: u8 = 1;
 const HAS_LARGE_BLOCKS: u8 = 2;
+const HAS_VOTER_TERMS: u8 = 4;
 
 impl Encode for Records {
     fn encode(&self, out: &mut Encoder) {
         self.last.encode(out);
         self.open.encode(out);
         out.list(&self.handovers);
-        let flags = if self.is_recovering { IS_RECOVERING } else { 0 };
-        if self.large_blocks.is_empty() {
-            flags.encode(out);
-        } else {
-            (flags | HAS_LARGE_BLOCKS).encode(out);
+        let has_large_blocks = !self.large_blocks.is_empty();
+        let has_voter_terms = !self.voter_terms.all().is_empty();
+        let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+        let flags = flag(self.is_recovering, IS_RECOVERING)
+            | flag(has_large_blocks, HAS_LARGE_BLOCKS)
+            | flag(has_voter_terms, HAS_VOTER_TERMS);
+        flags.encode(out);
+        if has_large_blocks {
             out.list(&self.large_blocks);
+        }
+        if has_voter_terms {
+            self.voter_terms.encode(out);
         }
     }
 }
@@ -145,10 +155,14 @@ impl Decode for Records {
         let flags = u8::decode(input)?;
         let has_large_blocks = flags & HAS_LARGE_BLOCKS != 0;
         let large_blocks = if has_large_blocks { input.list(usize::MAX)? } else { Vec::new() };
-        if flags > (IS_RECOVERING | HAS_LARGE_BLOCKS) || (has_large_blocks && large_blocks.is_empty()) {
+        let has_voter_terms = flags & HAS_VOTER_TERMS != 0;
+        let voter_terms = if has_voter_terms { VoterTerms::decode(input)? } else { VoterTerms::default() };
+        let has_empty_list =
+            (has_large_blocks && large_blocks.is_empty()) || (has_voter_terms && voter_terms.all().is_empty());
+        if flags > (IS_RECOVERING | HAS_LARGE_BLOCKS | HAS_VOTER_TERMS) || has_empty_list {
             return Err(input.error(DecodeReason::ValueNotAllowed));
         }
-        Ok(Self { last, open, handovers, is_recovering: flags & IS_RECOVERING != 0, large_blocks })
+        Ok(Self { last, open, handovers, is_recovering: flags & IS_RECOVERING != 0, large_blocks, voter_terms })
     }
 }
 
@@ -190,7 +204,7 @@ impl Certification {
     pub fn genesis(tip: &Tip, tables: &State) -> Self {
         let nodes = Tables::new(tables).nodes().expect(READABLE);
         let voters = nodes.into_iter().filter(|(_, node)| node.role.is_voter()).map(|(slot, _)| slot);
-        Self { voters: Arc::new(voters.collect()), ..Self::default() }.follow(tip, tables, false)
+        Self { voters: Arc::new(voters.collect()), ..Self::default() }.follow(tip, tables, false, FOUNDING)
     }
 
     /// The state that a snapshot has stored as `records`.
@@ -202,6 +216,11 @@ impl Certification {
     /// What a snapshot must store.
     pub fn records(&self) -> &Records {
         &self.records
+    }
+
+    /// The voters that certify receipts.
+    pub fn voter_terms(&self) -> &VoterTerms {
+        &self.records.voter_terms
     }
 
     /// The voters of consensus, whether or not they are still listed.
@@ -345,7 +364,8 @@ impl Certification {
             return next;
         }
         Arc::make_mut(&mut next.records).is_recovering = false;
-        next.follow(tip, tables, false)
+        // The new node also certifies the transactions for which the copy had no certificate.
+        next.follow(tip, tables, false, self.records.last.seqno.next())
     }
 
     /// The state after a change of the configuration.
@@ -364,7 +384,7 @@ impl Certification {
             ConfigurationStep::Promote => _ = Arc::make_mut(&mut next.voters).insert(change.node),
             ConfigurationStep::Remove => _ = Arc::make_mut(&mut next.voters).remove(&change.node),
         }
-        Ok(next.follow(tip, tables, true))
+        Ok(next.follow(tip, tables, true, tip.seqno.next()))
     }
 
     /// The state after a governance transaction. A recovery needs no certificate: members have signed it.
@@ -384,7 +404,7 @@ impl Certification {
             records.is_recovering = true;
             next.cosigners = None;
         }
-        next.follow(tip, tables, begins_turns)
+        next.follow(tip, tables, begins_turns, tip.seqno.next())
     }
 
     /// Checks the header of the block after `tip`, unless it records a certificate.
@@ -432,6 +452,7 @@ impl Certification {
         let mut after = self.clone();
         let records = Arc::make_mut(&mut after.records);
         records.move_to(Recorded { index, chain, seqno });
+        records.voter_terms.note_record();
         if let Some(OpenHandover { from, .. }) = records.open.take().filter(|_| next != Some(by)) {
             Arc::make_mut(&mut records.handovers).push(Handover { from, certificate: certificate.clone() });
         }
@@ -439,8 +460,13 @@ impl Certification {
     }
 
     /// Takes the co-signers from `tables` and the voters. The entry at `tip` is a handover if they differ, or if it `must_be_recorded`.
-    fn follow(mut self, tip: &Tip, tables: &State, must_be_recorded: bool) -> Self {
+    /// New co-signers certify the receipts from the transaction `first` on.
+    fn follow(mut self, tip: &Tip, tables: &State, must_be_recorded: bool, first: Seqno) -> Self {
         let next = self.cosigners_of(tip.network, tables);
+        let certifying = certifying(next.as_ref(), Tables::new(tables)).expect(READABLE);
+        if certifying != self.records.voter_terms.current() {
+            Arc::make_mut(&mut self.records).voter_terms.change(tip.seqno, certifying, first);
+        }
         match self.cosigners.take() {
             Some(from) if must_be_recorded || next.as_ref() != Some(&from) => {
                 let statement = statement_about(tip, &from, next.as_ref());

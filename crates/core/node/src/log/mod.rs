@@ -3,17 +3,19 @@
 pub mod certification;
 pub mod chain;
 pub mod credential_keys;
+mod founders;
 pub mod history;
 pub mod legacy;
 pub mod quorums;
 pub mod sealing;
 pub mod synced;
 pub mod vote_record;
+pub mod voter_terms;
 
 use std::sync::Arc;
 
 use synod_crypto::VerifyingKey;
-use synod_ledger::{Moment, ServiceIdentity};
+use synod_ledger::{Moment, ServiceIdentity, SignerHistory};
 use synod_types::{LogIndex, NodeId, Seqno, Time, TxId, View};
 
 use crate::keys::recovery::KeyRecords;
@@ -50,6 +52,16 @@ impl Log {
     pub fn is_listed(&self, node: NodeId) -> bool {
         let is_listed = |position: &Position| position.tip.signers.keys().node(node).is_some();
         is_listed(self.chain.committed()) || is_listed(self.chain.last())
+    }
+
+    /// The voters and the nodes up to the last committed entry.
+    pub fn signer_history(&self) -> SignerHistory {
+        let keys = &self.seals.key_history;
+        let first_keys = keys.slots().filter_map(|slot| keys.keys_of(slot).last());
+        SignerHistory {
+            terms: self.chain.committed().certification.voter_terms().all().to_vec(),
+            first_node_keys: first_keys.map(VerifyingKey::digest).collect(),
+        }
     }
 
     /// Whether members have removed `node` in a committed decision.

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use synod_consensus::Promise;
-use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6};
+use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_6, PROTOCOL_7, PROTOCOL_8};
 use synod_governance::{Action, AddNode, SetProtocol, Tables};
-use synod_ledger::RootProof;
+use synod_ledger::{BlockKind, RootProof, SealedBlock};
 use synod_node::{Event, Query, QueryAnswer, Role};
 use synod_types::boundary::{EntryKind, VOTE_IN_PLACE};
-use synod_types::{Decode, Digest, Encode, Encoder, LogIndex, NodeId, View};
+use synod_types::{Decode, Digest, Encode, Encoder, LogIndex, NodeId, Seqno, TxId, View};
 
 use crate::harness::{Cluster, put};
 use crate::membership::{check, decided, new_node, others, removal, run_until_voter, voters};
@@ -249,5 +249,55 @@ fn certified_receipts_outlive_a_recovery() {
         cluster.restart(rescue);
         cluster.run_until_leader();
         assert_eq!(cluster.query(rescue, Query::Certificate(before)).unwrap(), proof, "also from a snapshot");
+    }
+}
+
+#[test]
+fn only_older_protocols_have_self_signed_recoveries() {
+    for (protocol, is_self_signed) in [(PROTOCOL_7, true), (PROTOCOL_8, false)] {
+        let mut cluster = founded_under(protocol);
+        let leader = cluster.run_until_leader();
+        recover(&mut cluster, leader, NodeId(5));
+        let mut blocks =
+            cluster.log(NodeId(5)).iter().filter_map(|record| SealedBlock::from_shared(&record.payload).ok());
+        let recovery = blocks.find(|block| block.header.kind == BlockKind::Recovery).unwrap();
+        assert_eq!(recovery.self_signed_by().is_some(), is_self_signed);
+        assert_eq!(cluster.signer_history(NodeId(5)).terms.is_empty(), is_self_signed);
+    }
+}
+
+#[test]
+fn the_published_voters_certify_every_transaction() {
+    let mut cluster = founded_under(PROTOCOL_8);
+    let leader = cluster.run_until_leader();
+    check_certificates(&mut cluster, leader);
+    cluster.write(leader, 1, put(1, "before")).unwrap();
+    replace(&mut cluster, 1);
+    let leader = cluster.run_until_leader();
+    check_certificates(&mut cluster, leader);
+
+    let rescue = NodeId(6);
+    cluster.snapshot_interval = Some(1);
+    recover(&mut cluster, leader, rescue);
+    check_certificates(&mut cluster, rescue);
+    let published = cluster.signer_history(rescue);
+    cluster.restart(rescue);
+    cluster.run_until_leader();
+    assert_eq!(cluster.signer_history(rescue), published, "also from a snapshot");
+}
+
+/// Each transaction has a certificate of the voters that `node` names for it, although no further one is written.
+fn check_certificates(cluster: &mut Cluster, node: NodeId) {
+    cluster.run_for(Duration::from_secs(1));
+    let signers = cluster.signer_history(node);
+    assert!(signers.requires_certificate(Seqno(0)) && signers.requires_certificate(Seqno(u64::MAX)));
+    let blocks = cluster.log(node).iter().filter(|record| record.count > 0);
+    let headers: Vec<_> = blocks.map(|record| SealedBlock::from_shared(&record.payload).unwrap().header).collect();
+    for header in headers {
+        let txid = TxId::new(header.view, header.first_seqno);
+        let answer = cluster.query(node, Query::Certificate(txid));
+        let Ok(QueryAnswer::Certificate(proof)) = answer else { panic!("{txid}: {answer:?}") };
+        let proof = RootProof::from_bytes(&proof).unwrap();
+        assert!(signers.cosigners_of(txid.seqno).any(|voters| proof.verify(header.root, voters).is_ok()), "{txid}");
     }
 }

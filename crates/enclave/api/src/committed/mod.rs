@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use synod_crypto::EncryptionKey;
 use synod_jail::WorkerHandle;
+use synod_ledger::SignerHistory;
 use synod_transport::{Calendar, Lock};
 use synod_types::{Seqno, Time, TxId, View};
 use tokio::sync::watch;
@@ -36,6 +37,8 @@ pub struct CommittedState {
     pub calendar: Calendar,
     /// The service certificates for clients, in PEM: the current one, and its endorsements by earlier keys.
     pub certificates: Arc<Lock<String>>,
+    /// Shows which receipts carry a certificate.
+    pub signers: Lock<SignerHistory>,
     /// The key for new credentials of sources; `None` without hybrid keys.
     pub credential_key: Lock<Option<EncryptionKey>>,
     /// Governance events and the transaction ids of governance transactions.
@@ -71,6 +74,7 @@ impl CommittedState {
             tables: GovernanceTables::default(),
             calendar,
             certificates: Arc::default(),
+            signers: Lock::default(),
             credential_key: Lock::default(),
             governance,
             waits,

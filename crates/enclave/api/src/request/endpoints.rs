@@ -8,11 +8,10 @@ use serde_json::{Value, json};
 use synod_companion::payloads::{PayloadQuery, Refusal as PayloadRefusal, read_record};
 use synod_governance::gate::Shortfall;
 use synod_governance::statement::may_propose;
-use synod_ledger::{CertifiedReceipt, RootProof};
 use synod_node::{ClaimedCall, Query, QueryAnswer, Refusal};
 use synod_transport::Permit;
 use synod_types::boundary::FileKind;
-use synod_types::{AdapterId, Decode, Digest, Encode, Time, TxId};
+use synod_types::{AdapterId, Digest, Encode, Time, TxId};
 use synod_worker::{ContentType, Reply};
 
 use super::{Exchange, Failed, INLINE_BYTES_MAX, not_yet_applied, panicked, permit, unanswered};
@@ -190,26 +189,6 @@ impl Exchange {
         let worker = &service.committed.worker;
         let consent = worker.may_read_claims(call.adapter, self.actor, call.input.clone(), self.kept.clone()).await;
         Ok(consent.map_err(|failed| unanswered(failed, None))?.value)
-    }
-
-    /// Reads a receipt, and the certificate of its root.
-    pub(super) async fn certified_receipt(&self, txid: TxId) -> Result<Response, Failed> {
-        let ordinary = self.query(Query::Receipt(txid, self.actor.id)).await?;
-        if ordinary.reply.status != 200 {
-            return Ok(ordinary);
-        }
-        let service = &self.connection.service;
-        let query = Query::Certificate(txid);
-        let proof = match service.node.query(query, self.kept.clone()).await? {
-            QueryAnswer::Certificate(proof) => RootProof::from_bytes(&proof).ok(),
-            gone @ (QueryAnswer::Archived(_) | QueryAnswer::Deleted { .. }) => {
-                return Ok(queries::response(service, self.actor.id, query, gone).await);
-            }
-            _ => None,
-        };
-        let proof = proof.ok_or_else(|| Failure::internal("the node returned no certificate"))?;
-        let file = CertifiedReceipt { receipt: ordinary.reply.body, proof }.to_file();
-        Ok(Response { reply: Reply::new(200, ContentType::Binary, file.into()), txid: Some(txid) })
     }
 
     /// Answers a governance request.

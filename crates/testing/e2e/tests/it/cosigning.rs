@@ -19,7 +19,7 @@ fn await_writes(load: &Load) {
 /// Fetches the certified receipt of `txid` as `receipt.bin`, and returns the path.
 fn certified(sandbox: &Sandbox, txid: &str) -> String {
     let file = sandbox.dir.join("receipt.bin").display().to_string();
-    sandbox.synod(&["receipt", "get", txid, "--certified", "--out", &file]).succeeded();
+    sandbox.synod(&["receipt", "get", txid, "--out", &file]).succeeded();
     file
 }
 
@@ -103,6 +103,7 @@ fn a_receipt_made_with_the_service_key_alone_is_refused() {
     let sandbox = Sandbox::with_arguments(&["--cosigned"]);
     let file = certified(&sandbox, &sandbox.put(1, "true"));
     let by = verify_from_genesis(&sandbox, &file).succeeded().json()["certified"].clone();
+    assert_eq!(sandbox.synod(&["receipt", "verify", &file, "--json"]).succeeded().json()["certified"], by);
     let shown = sandbox.synod(&["node", "status", "--json"]).json()["nodes"][0]["cosigners"].clone();
     assert_eq!((&by["voters"], &by["cosigners"]), (&json!(4), &shown["first"]));
     assert_refused(&sandbox.synod(&["receipt", "verify", &file, "--cosigners", &"0".repeat(64)]), "do not descend");
@@ -117,10 +118,13 @@ fn a_receipt_made_with_the_service_key_alone_is_refused() {
     let forged = forged.to_cose(service.verifying_key());
 
     let genuine = CertifiedReceipt::from_file(&fs::read(&file).unwrap()).unwrap();
-    let borrowed = CertifiedReceipt { receipt: forged.clone().into(), ..genuine }.to_file();
-    for (bytes, reason) in [(forged, "has no certificate"), (borrowed, "does not cover the receipt")] {
+    let stripped = genuine.receipt.to_vec();
+    let borrowed = CertifiedReceipt { receipt: forged.clone().into(), ..genuine }.to_cose().unwrap();
+    let rows =
+        [(stripped, "has no certificate"), (forged, "has no certificate"), (borrowed, "does not cover the receipt")];
+    for (bytes, reason) in rows {
         fs::write(&file, bytes).unwrap();
-        assert_eq!(sandbox.synod(&["receipt", "verify", &file, "--json"]).succeeded().json()["certified"], Value::Null);
+        assert_refused(&sandbox.synod(&["receipt", "verify", &file]), reason);
         assert_refused(&verify_from_genesis(&sandbox, &file), reason);
     }
 }
@@ -137,6 +141,12 @@ fn members_switch_the_mode_on_and_change_the_voters_under_load() {
     await_writes(&load);
     let file = certified(&sandbox, &sandbox.put(1_000_001, "after"));
     assert_eq!(verify_from_genesis(&sandbox, &file).succeeded().json()["certified"]["voters"], 4);
+    let service = sandbox.dir.join("voters.crt").display().to_string();
+    sandbox.synod(&["node", "service", "--out", &service]).succeeded();
+    let verified =
+        |file: &str| sandbox.synod(&["receipt", "verify", file, "--json", "--service", &service]).succeeded().json();
+    assert_eq!(verified(&file)["certified"]["voters"], 4);
+    assert_eq!(verified(&certified(&sandbox, &before))["certified"], Value::Null);
     load.stop();
 
     let sandbox = sandbox.stop().resume();

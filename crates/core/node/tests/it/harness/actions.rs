@@ -9,6 +9,10 @@ use synod_worker::Reexecutor;
 use super::{Cluster, Machine, snapshots};
 
 impl Cluster {
+    pub fn signer_history(&self, node: NodeId) -> synod_ledger::SignerHistory {
+        self.machines[&node].node.as_ref().unwrap().signer_history()
+    }
+
     pub(super) fn work_off_actions(&mut self, id: NodeId) {
         let machine = self.machines.get_mut(&id).unwrap();
         while let Some(action) = machine.node.as_mut().and_then(Node::poll_action) {
@@ -117,7 +121,7 @@ impl Cluster {
                 Action::Committed { .. } => {}
                 Action::PeersChanged(nodes) => drop(self.announced_peers.insert(id, nodes)),
                 Action::Availability(serving) => drop(self.availability.insert(id, serving)),
-                Action::EpochBegan(_) | Action::CredentialKeyAdded(_) => {}
+                Action::EpochBegan(_) | Action::CredentialKeyAdded(_) | Action::SignersChanged(_) => {}
                 Action::OldKeys(report) => self.old_keys.entry(id).or_default().push(report),
                 Action::ServiceRotated(service) => {
                     self.rotated.entry(id).or_default().push(service.verifying_key().clone());
