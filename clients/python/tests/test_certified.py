@@ -58,7 +58,22 @@ class Certified(unittest.TestCase):
         self.refuses("ArgumentNotValid", service.verify_certified, receipt.hex(), CLAIMS, trusted)
         self.refuses("OtherClaims", service.verify_certified, receipt, claims.message(1, "other"), trusted)
         self.refuses("OtherService", Service(EVENT["service"]).verify_certified, receipt, CLAIMS, trusted)
-        self.assertIn("verify_certified", self.refuses("ReceiptNotValid", service.verify, receipt, CLAIMS).hint)
+
+    def test_a_service_that_names_voters_demands_their_certificate(self) -> None:
+        case = VECTORS["cosigned"]
+        receipt, stripped = base64.b64decode(case["receipt"]), base64.b64decode(case["stripped"])
+        cosigned = Service(case["service"])
+        self.assertEqual(cosigned.verify(receipt, None), case["txid"])
+        self.assertEqual(cosigned.verify_certified(receipt, None, case["cosigners"]).voters, 4)
+        self.refuses("NotCertified", cosigned.verify, stripped, None)
+        for at in range(0, len(receipt), 5):
+            altered = bytearray(receipt)
+            altered[at] ^= 1
+            self.refuses(".*", cosigned.verify, bytes(altered), None)
+
+        certificate_alone = Service(case["service"].partition("-----BEGIN SYNOD")[0])
+        for form in [receipt, stripped]:
+            self.assertEqual(certificate_alone.verify(form, None), case["txid"])
 
     def test_an_event_needs_its_certificate(self) -> None:
         verify = Service(EVENT["service"]).verify_certified_event

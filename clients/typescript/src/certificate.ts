@@ -1,7 +1,9 @@
 /**
  * Certified receipts: a receipt, and the proof that more than two thirds of the voters have co-signed its root.
  *
- *     file         "SYNODCR1", [receipt byte], [tree of a later block], certificate, voters, [voters, certificate]
+ *     COSE         the receipt, with the proof in its unprotected header under the label -65537
+ *     older file   "SYNODCR1", [receipt byte], proof
+ *     proof        [tree of a later block], certificate, voters, [voters, certificate]
  *     certificate  format u8, statement, in format 2 also view u64 and base u64, [node u64, signature]
  *     statement    index u64, chain, seqno u64, root, digest of the voters, flag u8, if set the digest of the next voters
  *     voters       network, [node u64, organisation u64, point on P-256]
@@ -11,6 +13,7 @@
  */
 
 import { type Bytes, concat, equal, sha256, toBytes, toHex } from "./bytes.js";
+import { decodeSign1, encodeSign1 } from "./cose.js";
 import { SynodError } from "./error.js";
 
 /** A proven transaction, and who has co-signed it. */
@@ -52,20 +55,35 @@ interface Voter {
   key: CryptoKey;
 }
 
-/** Whether `file` begins like a certified receipt. */
-export function isCertified(file: Uint8Array): boolean {
-  return ArrayBuffer.isView(file) && equal(toBytes(file).subarray(0, MAGIC.length), toBytes(MAGIC));
+/** The receipt that the service has signed, and the encoded proof. Null for any other input. */
+export function splitCertified(file: Uint8Array): { receipt: Bytes; proof: Bytes } | null {
+  if (!ArrayBuffer.isView(file) || file.length > FILE_BYTES_MAX) return null;
+  const bytes = concat(file);
+  if (equal(bytes.subarray(0, MAGIC.length), toBytes(MAGIC))) {
+    const reader = new Reader(bytes.subarray(MAGIC.length));
+    const receipt = reader.take(reader.count(RECEIPT_BYTES_MAX));
+    return { receipt, proof: reader.data.slice(reader.offset) };
+  }
+  try {
+    const [header, unprotected, payload, signature] = decodeSign1(bytes);
+    const proof = unprotected.get(PROOF_LABEL);
+    if (!(proof instanceof Uint8Array) || !equal(encodeSign1(header, unprotected, payload, signature), bytes)) return null;
+    unprotected.delete(PROOF_LABEL);
+    return { receipt: encodeSign1(header, unprotected, payload, signature), proof: concat(proof) };
+  } catch {
+    return null;
+  }
 }
 
 /** Decodes a certified receipt, and verifies nothing. */
 export async function parseCertified(file: Uint8Array): Promise<CertifiedReceipt> {
   if (!ArrayBuffer.isView(file)) throw new SynodError("ArgumentNotValid", "the receipt must be a Uint8Array");
-  if (!isCertified(file)) {
+  const parts = splitCertified(file);
+  if (!parts) {
     const message = "the receipt has no certificate, so one node could have made it";
-    throw new SynodError("NotCertified", message, "fetch it with { certified: true }");
+    throw new SynodError("NotCertified", message, "fetch it again, with { certified: true } if it is older than protocol 8");
   }
-  const reader = new Reader(concat(file).subarray(MAGIC.length));
-  const receipt = reader.take(reader.count(RECEIPT_BYTES_MAX));
+  const reader = new Reader(parts.proof);
   const trees = Array.from({ length: reader.count(TREES_MAX) }, () => reader.take(32));
   const certificate = readCertificate(reader);
   const cosigners = await readCosigners(reader);
@@ -74,15 +92,15 @@ export async function parseCertified(file: Uint8Array): Promise<CertifiedReceipt
     handovers.push({ from: await readCosigners(reader), certificate: readCertificate(reader) });
   }
   if (reader.offset !== reader.data.length) throw malformed("bytes are left over");
-  return { receipt, trees, certificate, cosigners, handovers };
+  return { receipt: parts.receipt, trees, certificate, cosigners, handovers };
 }
 
-/** Verifies that the voters with the digest `trusted`, or their successors, have certified the receipt's `root`. */
+/** Verifies that voters with one of the `trusted` digests, or their successors, have certified the receipt's `root`. */
 export async function verifyCertificate(
   certified: CertifiedReceipt,
   txid: string,
   root: Bytes,
-  trusted: Bytes,
+  trusted: Bytes[],
 ): Promise<Certification> {
   const { trees, certificate, cosigners } = certified;
   let laterRoot = root;
@@ -94,9 +112,10 @@ export async function verifyCertificate(
     const message = "the certificate lacks valid co-signatures of more than two thirds of the voters";
     throw new SynodError("CertificateNotValid", message);
   }
-  if (!(await descendsFrom(certified, trusted))) {
+  const descents = await Promise.all(trusted.map((digest) => descendsFrom(certified, digest)));
+  if (!descents.includes(true)) {
     const hint =
-      "name voters of this network from before the transaction, " +
+      "use a new file of synod node service --out, or name voters from before the transaction, " +
       "and from after any recovery or change of voters without co-signatures before it";
     throw new SynodError("OtherVoters", "the voters of the certificate do not descend from the trusted ones", hint);
   }
@@ -220,10 +239,12 @@ function malformed(reason: string): SynodError {
 
 export const ES256 = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const MAGIC = "SYNODCR1";
+const PROOF_LABEL = -65537;
 const LABELS: Record<number, string | undefined> = { 1: "synod co-signature v1\0", 2: "synod co-signature v2\0" };
 
 // The bounds of the nodes' own verifier.
 export const RECEIPT_BYTES_MAX = 16 << 10;
+const FILE_BYTES_MAX = 64 << 20;
 const TREES_MAX = 1024;
 const HANDOVERS_MAX = 1 << 16;
 const NODES_MAX = 64;

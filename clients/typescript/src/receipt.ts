@@ -12,9 +12,9 @@ import { type Bytes, type Content, concat, digestBytes, equal, sha256, toBytes, 
 import {
   type Certification,
   ES256,
-  isCertified,
   parseCertified,
   RECEIPT_BYTES_MAX,
+  splitCertified,
   verifyCertificate,
 } from "./certificate.js";
 import { decodeCbor, decodeSign1, encodeSign1, toBeSigned } from "./cose.js";
@@ -26,20 +26,25 @@ import type { Schemas } from "./schemas.js";
 /** The keys of a network's service. */
 export class Service {
   readonly #terms: Term[];
+  readonly #voters: Voters[];
 
-  private constructor(terms: Term[]) {
+  private constructor(terms: Term[], voters: Voters[]) {
     this.#terms = terms;
+    this.#voters = voters;
   }
 
   /**
    * Reads a single certificate, or the output of `synod node service --out` or `Client.getService`. The latter also has
-   * the earlier keys, each of which is accepted for the transactions of its term only.
+   * the earlier keys, each of which is accepted for the transactions of its term only. If the PEM names voters for a
+   * transaction, its receipt must carry their certificate.
    *
    * Get the PEM from a source that you trust.
    */
   static async fromPem(pem: Content): Promise<Service> {
     try {
-      return new Service(await readTerms(toText(pem)));
+      const text = toText(pem);
+      const terms = await readTerms(text);
+      return new Service(terms, await readVoters(text, terms[terms.length - 1].key));
     } catch (error) {
       const hint = "use service.crt, or the file of synod node service --out";
       throw new SynodError("ServiceNotValid", `the service's PEM is invalid: ${(error as Error).message}`, hint);
@@ -53,7 +58,19 @@ export class Service {
    * With null, the receipt proves only that some transaction has this ID.
    */
   async verify(receipt: Uint8Array, claims: Uint8Array | Promise<Uint8Array> | string | null): Promise<string> {
-    const expected = typeof claims === "string" ? digestBytes(claims) : await claims;
+    // This comes first, so that no other error leaves a rejection unhandled.
+    const expected = await claims;
+    const { txid, seqno, root } = await this.#verifySigned(splitCertified(receipt)?.receipt ?? receipt, expected);
+    const trusted = this.#voters.filter(({ first, last }) => first <= seqno && seqno <= last).map(({ digest }) => digest);
+    if (trusted.length > 0) await verifyCertificate(await parseCertified(receipt), txid, root, trusted);
+    return txid;
+  }
+
+  async #verifySigned(
+    receipt: Uint8Array,
+    claims: Uint8Array | string | null,
+  ): Promise<{ txid: string; seqno: bigint; root: Bytes }> {
+    const expected = typeof claims === "string" ? digestBytes(claims) : claims;
     if (expected !== null && !ArrayBuffer.isView(expected)) {
       throw new SynodError("ArgumentNotValid", "the claims must be a digest, or null");
     }
@@ -64,7 +81,8 @@ export class Service {
       throw new SynodError("OtherService", "the receipt was signed by another service", hint);
     }
     const { key, after } = this.#terms[place];
-    if (!(await crypto.subtle.verify(ES256, key, parsed.signature, toBeSigned(parsed.header, await rootOf(parsed))))) {
+    const root = await rootOf(parsed);
+    if (!(await crypto.subtle.verify(ES256, key, parsed.signature, toBeSigned(parsed.header, root)))) {
       throw new SynodError("ReceiptNotValid", "the signature of the receipt is invalid");
     }
     const { view, seqno } = parsed.txid;
@@ -79,13 +97,13 @@ export class Service {
     if (expected !== null && !equal(expected, parsed.claims)) {
       throw new SynodError("OtherClaims", `the receipt of transaction ${txid} proves other content`);
     }
-    return txid;
+    return { txid, seqno, root };
   }
 
   /**
    * Returns the Ethereum event of `instance` that the receipt proves, or throws a `SynodError`.
    *
-   * `receipt` is JSON, from `Client.getEventReceipt` or from `synod receipt event` without `--certified`.
+   * `receipt` is JSON, from `Client.getEventReceipt` or from `synod receipt event`.
    * Any contract can emit any event, so check the `address` of the result.
    */
   async verifyEvent(receipt: Content, { instance = "main" } = {}): Promise<Schemas["EventProof"]> {
@@ -95,7 +113,7 @@ export class Service {
   }
 
   /**
-   * Like `verify`, and checks that more than two thirds of the voters have co-signed. No one node can forge that.
+   * Like `verify`, but always requires a certificate, and of other voters than those that the PEM names.
    *
    * `cosigners` is the digest of voters that you trust, as `synod node status` shows it. The successors that they have
    * certified count too. Do not take it from the party that gives you the receipt.
@@ -109,8 +127,8 @@ export class Service {
     const expected = await claims;
     const trusted = digestBytes(cosigners);
     const certified = await parseCertified(receipt);
-    const txid = await this.verify(certified.receipt, expected);
-    return verifyCertificate(certified, txid, await rootOf(parse(certified.receipt)), trusted);
+    const { txid, root } = await this.#verifySigned(certified.receipt, expected);
+    return verifyCertificate(certified, txid, root, [trusted]);
   }
 
   /** Like `verifyEvent`, with the checks of `verifyCertified`. */
@@ -148,6 +166,12 @@ interface Term {
   after: TxId | null;
 }
 
+interface Voters {
+  first: bigint;
+  last: bigint;
+  digest: Bytes;
+}
+
 interface Receipt {
   header: Bytes;
   txid: TxId;
@@ -159,10 +183,6 @@ interface Receipt {
 }
 
 function parse(receipt: Uint8Array): Receipt {
-  if (isCertified(receipt)) {
-    const hint = "use verifyCertified or verifyCertifiedEvent, with the voters that you trust";
-    throw new SynodError("ReceiptNotValid", "expected an ordinary receipt, but this one is certified", hint);
-  }
   try {
     return decodeReceipt(receipt);
   } catch {
@@ -210,12 +230,7 @@ async function rootOf({ writeSet, evidence, claims, path }: Receipt): Promise<By
 async function readTerms(pem: string): Promise<Term[]> {
   const current = await termOf("spki", publicKeyInfo(pem), null);
   if (!pem.includes(HISTORY)) return [current];
-  const signed = pemBlock(pem, HISTORY);
-  const [history, signature] = [signed.slice(0, -64), signed.slice(-64)];
-  if (!(await crypto.subtle.verify(ES256, current.key, signature, concat("synod service history v1\0", history)))) {
-    throw new Error("the certificate's key has not signed the key history");
-  }
-  const terms = await readHistory(history);
+  const terms = await readHistory(await signedBlock(pem, HISTORY, current.key));
   if (!equal(terms[terms.length - 1].header, current.header)) {
     throw new Error("the key history does not end with the certificate's key");
   }
@@ -243,6 +258,32 @@ async function readHistory(history: Bytes): Promise<Term[]> {
   return terms;
 }
 
+/** Little-endian: format u8, count u32, and for each term its first seqno, a flag, if set its last, and a digest. */
+async function readVoters(pem: string, key: CryptoKey): Promise<Voters[]> {
+  if (!pem.includes(SIGNERS)) return [];
+  const history = await signedBlock(pem, SIGNERS, key);
+  if (history[0] !== 2) throw new Error("the history of the signers has an unknown format");
+  const data = new DataView(history.buffer);
+  const terms: Voters[] = [];
+  for (let at = 5; terms.length < data.getUint32(1, true); at += 32) {
+    const first = data.getBigUint64(at, true);
+    const hasEnded = data.getUint8(at + 8) === 1;
+    const last = hasEnded ? data.getBigUint64(at + 9, true) : NUMBER_MAX;
+    at += hasEnded ? 17 : 9;
+    terms.push({ first, last, digest: sized(history.subarray(at, at + 32), 32) });
+  }
+  return terms;
+}
+
+async function signedBlock(pem: string, label: string, key: CryptoKey): Promise<Bytes> {
+  const block = pemBlock(pem, label);
+  const content = block.slice(0, -64);
+  if (!(await crypto.subtle.verify(ES256, key, block.slice(-64), concat("synod service history v1\0", content)))) {
+    throw new Error(`the certificate's key has not signed the block ${label}`);
+  }
+  return content;
+}
+
 async function termOf(format: "spki" | "raw", bytes: Bytes, after: TxId | null): Promise<Term> {
   const key = await crypto.subtle.importKey(format, bytes, ES256, true, ["verify"]);
   const id = toHex(await sha256(new Uint8Array(await crypto.subtle.exportKey("spki", key))));
@@ -251,6 +292,7 @@ async function termOf(format: "spki" | "raw", bytes: Bytes, after: TxId | null):
 
 const EVIDENCE = /^ce:(0|[1-9][0-9]{0,18})\.(0|[1-9][0-9]{0,18}):[0-9a-f]{64}$/;
 const HISTORY = "SYNOD SERVICE HISTORY V1";
+const SIGNERS = "SYNOD SIGNER HISTORY V1";
 
 // The bounds of the nodes' own verifier.
 const NUMBER_MAX = 1n << 62n;

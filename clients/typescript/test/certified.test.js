@@ -44,7 +44,24 @@ test("no check is skipped silently", async () => {
   await refuses("ArgumentNotValid", service.verifyCertified(receipt, undefined, trusted));
   await refuses("OtherClaims", service.verifyCertified(receipt, claims.message(1, "other"), trusted));
   await refuses("OtherService", eventService.verifyCertified(receipt, CLAIMS, trusted));
-  await assert.rejects(service.verify(receipt, CLAIMS), { code: "ReceiptNotValid", hint: /verifyCertified/ });
+});
+
+test("a service that names voters demands their certificate", async () => {
+  const { service: pem, txid, cosigners } = VECTORS.cosigned;
+  const receipt = Buffer.from(VECTORS.cosigned.receipt, "base64");
+  const stripped = Buffer.from(VECTORS.cosigned.stripped, "base64");
+  const cosigned = await Service.fromPem(pem);
+  assert.equal(await cosigned.verify(receipt, null), txid);
+  assert.equal((await cosigned.verifyCertified(receipt, null, cosigners)).voters, 4);
+  await refuses("NotCertified", cosigned.verify(stripped, null));
+  for (let at = 0; at < receipt.length; at += 5) {
+    const altered = Buffer.from(receipt);
+    altered[at] ^= 1;
+    await assert.rejects(cosigned.verify(altered, null), SynodError);
+  }
+
+  const certificateAlone = await Service.fromPem(pem.split("-----BEGIN SYNOD")[0]);
+  for (const form of [receipt, stripped]) assert.equal(await certificateAlone.verify(form, null), txid);
 });
 
 test("an event needs its certificate", async () => {

@@ -1,6 +1,8 @@
 """Certified receipts: a receipt, and the proof that more than two thirds of the voters have co-signed its root.
 
-    file         "SYNODCR1", [receipt byte], [tree of a later block], certificate, voters, [voters, certificate]
+    COSE         the receipt, with the proof in its unprotected header under the label -65537
+    older file   "SYNODCR1", [receipt byte], proof
+    proof        [tree of a later block], certificate, voters, [voters, certificate]
     certificate  format u8, statement, in format 2 also view u64 and base u64, [node u64, signature]
     statement    index u64, chain, seqno u64, root, digest of the voters, flag u8, if set the digest of the next voters
     voters       network, [node u64, organisation u64, point on P-256]
@@ -14,6 +16,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from itertools import pairwise
 
+import cbor2
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from ._ecdsa import is_signed
@@ -66,21 +69,43 @@ class CertifiedReceipt:
     handovers: list[tuple[_Cosigners, _Certificate]]
 
 
-def is_certified(file: object) -> bool:
-    """Whether `file` begins like a certified receipt."""
-    return isinstance(file, bytes | bytearray | memoryview) and file[: len(_MAGIC)] == _MAGIC
+def split(file: bytes) -> tuple[bytes, bytes | None]:
+    """The receipt that the service has signed, and the encoded proof. Any other input is returned without a proof."""
+    if not isinstance(file, bytes | bytearray | memoryview) or len(file) > _FILE_BYTES_MAX:
+        return file, None
+    file = bytes(file)
+    if file.startswith(_MAGIC):
+        reader = _Reader(file[len(_MAGIC) :])
+        receipt = reader.take(reader.count(RECEIPT_BYTES_MAX))
+        return receipt, reader.data[reader.offset :]
+    try:
+        return _split_cose(file)
+    # The kinds of errors for malformed input differ between the versions of cbor2.
+    except Exception:
+        return file, None
+
+
+def _split_cose(file: bytes) -> tuple[bytes, bytes]:
+    header, unprotected, _, signature = cbor2.loads(file).value
+    inclusion = {396: {-1: [unprotected[396][-1][0]]}}
+    proof = unprotected[_PROOF_LABEL]
+    canonical = cbor2.dumps(cbor2.CBORTag(18, [header, {**inclusion, _PROOF_LABEL: proof}, None, signature]))
+    if canonical != file or not isinstance(proof, bytes):
+        raise ValueError
+    return cbor2.dumps(cbor2.CBORTag(18, [header, inclusion, None, signature])), proof
 
 
 def parse(file: bytes) -> CertifiedReceipt:
     """Decodes a certified receipt, and verifies nothing."""
     if not isinstance(file, bytes | bytearray | memoryview):
         raise SynodError("ArgumentNotValid", "the receipt must be bytes")
-    if not is_certified(file):
+    receipt, proof = split(file)
+    if proof is None:
         message = "the receipt has no certificate, so one node could have made it"
-        raise SynodError("NotCertified", message, "fetch it with certified=True")
-    reader = _Reader(bytes(file[len(_MAGIC) :]))
+        raise SynodError("NotCertified", message, "fetch it again, with certified=True if it is older than protocol 8")
+    reader = _Reader(proof)
     parsed = CertifiedReceipt(
-        receipt=reader.take(reader.count(RECEIPT_BYTES_MAX)),
+        receipt=receipt,
         trees=[reader.take(32) for _ in range(reader.count(_TREES_MAX))],
         certificate=_read_certificate(reader),
         cosigners=_read_cosigners(reader),
@@ -91,8 +116,8 @@ def parse(file: bytes) -> CertifiedReceipt:
     return parsed
 
 
-def verify(certified: CertifiedReceipt, txid: str, root: bytes, trusted: bytes) -> Certification:
-    """Verifies that the voters with the digest `trusted`, or their successors, have certified the receipt's `root`."""
+def verify(certified: CertifiedReceipt, txid: str, root: bytes, trusted: list[bytes]) -> Certification:
+    """Verifies that voters with one of the `trusted` digests, or their successors, have certified `root`."""
     for tree in certified.trees:
         root = sha256(root + tree).digest()
     if root != certified.certificate.root:
@@ -100,9 +125,9 @@ def verify(certified: CertifiedReceipt, txid: str, root: bytes, trusted: bytes) 
     if not _have_certified(certified.cosigners, certified.certificate):
         message = "the certificate lacks valid co-signatures of more than two thirds of the voters"
         raise SynodError("CertificateNotValid", message)
-    if not _descends_from(certified, trusted):
+    if not any(_descends_from(certified, digest) for digest in trusted):
         hint = (
-            "name voters of this network from before the transaction, "
+            "use a new file of synod node service --out, or name voters from before the transaction, "
             "and from after any recovery or change of voters without co-signatures before it"
         )
         raise SynodError("OtherVoters", "the voters of the certificate do not descend from the trusted ones", hint)
@@ -214,10 +239,12 @@ def _malformed(reason: str) -> SynodError:
 
 
 _MAGIC = b"SYNODCR1"
+_PROOF_LABEL = -65537
 _LABELS = {1: b"synod co-signature v1\0", 2: b"synod co-signature v2\0"}
 
 # The bounds of the nodes' own verifier.
 RECEIPT_BYTES_MAX = 16 << 10
+_FILE_BYTES_MAX = 64 << 20
 _TREES_MAX = 1024
 _HANDOVERS_MAX = 1 << 16
 _NODES_MAX = 64

@@ -35,13 +35,15 @@ class Service:
     """The keys of a network's service. Get the PEM from a source that you trust.
 
     It is a single certificate, or the output of `synod node service --out` or `Client.get_service`. The latter also
-    has the earlier keys, each of which is accepted for the transactions of its term only.
+    has the earlier keys, each of which is accepted for the transactions of its term only. If the PEM names voters for
+    a transaction, its receipt must carry their certificate.
     """
 
     def __init__(self, pem: str | bytes) -> None:
         text = pem if isinstance(pem, str) else pem.decode("latin-1")
         try:
             terms = _read_terms(text)
+            self._voters = _read_voters(text, terms[-1].key)
         except (ValueError, struct.error, UnsupportedAlgorithm, x509.InvalidVersion) as error:
             hint = "use service.crt, or the file of synod node service --out"
             raise SynodError("ServiceNotValid", f"the service's PEM is invalid: {error}", hint) from None
@@ -54,6 +56,14 @@ class Service:
         `claims` is a result of `synod.claims`, or any other claims digest, in bytes or hexadecimal digits.
         With None, the receipt proves only that some transaction has this ID.
         """
+        signed, _ = _certificate.split(receipt)
+        parsed = self._verify_signed(signed, claims)
+        trusted = [voters.digest for voters in self._voters if voters.first <= parsed.txid.seqno <= voters.last]
+        if trusted:
+            _certificate.verify(_certificate.parse(receipt), str(parsed.txid), parsed.root, trusted)
+        return str(parsed.txid)
+
+    def _verify_signed(self, receipt: bytes, claims: bytes | str | None) -> _Receipt:
         expected = digest_bytes(claims) if isinstance(claims, str) else claims
         parsed = _parse(receipt)
         found = next(((term, until) for header, term, until in self._terms if header == parsed.header), None)
@@ -70,12 +80,12 @@ class Service:
             raise SynodError("KeyNotInForce", f"the key that signed the receipt was not valid at transaction {txid}")
         if expected is not None and expected != parsed.claims:
             raise SynodError("OtherClaims", f"the receipt of transaction {txid} proves other content")
-        return str(txid)
+        return parsed
 
     def verify_event(self, receipt: str | bytes, *, instance: str = "main") -> EventProof:
         """Returns the Ethereum event of `instance` that the receipt proves, or raises a `SynodError`.
 
-        `receipt` is JSON, from `Client.get_event_receipt` or from `synod receipt event` without `--certified`.
+        `receipt` is JSON, from `Client.get_event_receipt` or from `synod receipt event`.
         Any contract can emit any event, so check the `address` of the result.
         """
         parsed = _event.parse(receipt)
@@ -83,15 +93,15 @@ class Service:
         return _proven_event(parsed, txid, instance)
 
     def verify_certified(self, receipt: bytes, claims: bytes | str | None, cosigners: str) -> Certification:
-        """Like `verify`, and checks that more than two thirds of the voters have co-signed. No one node can forge that.
+        """Like `verify`, but always requires a certificate, and of other voters than those that the PEM names.
 
         `cosigners` is the digest of voters that you trust, as `synod node status` shows it. The successors that they
         have certified count too. Do not take it from the party that gives you the receipt.
         """
         trusted = digest_bytes(cosigners)
         certified = _certificate.parse(receipt)
-        txid = self.verify(certified.receipt, claims)
-        return _certificate.verify(certified, txid, _parse(certified.receipt).root, trusted)
+        parsed = self._verify_signed(certified.receipt, claims)
+        return _certificate.verify(certified, str(parsed.txid), parsed.root, [trusted])
 
     def verify_certified_event(self, receipt: str | bytes, cosigners: str, *, instance: str = "main") -> EventProof:
         """Like `verify_event`, with the checks of `verify_certified`."""
@@ -122,6 +132,12 @@ class _Term(NamedTuple):
     after: _TxId | None
 
 
+class _Voters(NamedTuple):
+    first: int
+    last: int
+    digest: bytes
+
+
 @dataclass(frozen=True)
 class _Receipt:
     header: bytes
@@ -132,9 +148,6 @@ class _Receipt:
 
 
 def _parse(receipt: bytes) -> _Receipt:
-    if _certificate.is_certified(receipt):
-        hint = "use verify_certified or verify_certified_event, with the voters that you trust"
-        raise SynodError("ReceiptNotValid", "expected an ordinary receipt, but this one is certified", hint)
     try:
         return _decode(receipt)
     # The kinds of errors for malformed input differ between the versions of cbor2.
@@ -183,11 +196,7 @@ def _read_terms(text: str) -> list[_Term]:
         raise ValueError("the certificate's key is not on P-256")
     if _HISTORY not in text:
         return [_Term(key, None)]
-    signed = _pem_block(text, _HISTORY)
-    history, signature = signed[:-64], signed[-64:]
-    if not is_signed(key, b"synod service history v1\0" + history, signature):
-        raise ValueError("the certificate's key has not signed the key history")
-    terms = _read_history(history)
+    terms = _read_history(_signed_block(text, _HISTORY, key))
     if terms[-1].key != key:
         raise ValueError("the key history does not end with the certificate's key")
     return terms
@@ -212,6 +221,30 @@ def _read_history(history: bytes) -> list[_Term]:
     return terms
 
 
+def _read_voters(text: str, key: ec.EllipticCurvePublicKey) -> list[_Voters]:
+    """Little-endian: format u8, count u32, and for each term its first seqno, a flag, if set its last, and a digest."""
+    if _SIGNERS not in text:
+        return []
+    stream = BytesIO(_signed_block(text, _SIGNERS, key))
+    version, count = struct.unpack("<BI", stream.read(5))
+    if version != 2:
+        raise ValueError("the history of the signers has an unknown format")
+    terms = []
+    for _ in range(count):
+        first, has_ended = struct.unpack("<Q?", stream.read(9))
+        (last,) = struct.unpack("<Q", stream.read(8)) if has_ended else (_NUMBER_MAX,)
+        terms.append(_Voters(first, last, _sized(stream.read(32), 32)))
+    return terms
+
+
+def _signed_block(text: str, label: str, key: ec.EllipticCurvePublicKey) -> bytes:
+    block = _pem_block(text, label)
+    content, signature = block[:-64], block[-64:]
+    if not is_signed(key, b"synod service history v1\0" + content, signature):
+        raise ValueError(f"the certificate's key has not signed the block {label}")
+    return content
+
+
 def _pem_block(text: str, label: str) -> bytes:
     block = re.search(f"-----BEGIN {label}-----(.*?)-----END {label}-----", text, re.DOTALL)
     if not block:
@@ -221,6 +254,7 @@ def _pem_block(text: str, label: str) -> bytes:
 
 _EVIDENCE = re.compile(r"ce:(0|[1-9][0-9]{0,18})\.(0|[1-9][0-9]{0,18}):[0-9a-f]{64}")
 _HISTORY = "SYNOD SERVICE HISTORY V1"
+_SIGNERS = "SYNOD SIGNER HISTORY V1"
 
 # The bounds of the nodes' own verifier.
 _NUMBER_MAX = 1 << 62
