@@ -5,7 +5,7 @@ use rustls::pki_types::pem::PemObject as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use synod_client::governance::{GovernanceError, Signer, check_proposal, finish, statement};
+use synod_client::governance::{Signer, Which, check_proposal, finish, statement};
 use synod_crypto::Algorithm;
 use synod_crypto::statement::{SignedStatement, Unsigned};
 use synod_describe::completion::complete;
@@ -128,11 +128,12 @@ async fn dry_run(cx: Context<'_>, _: NoParameters, Json(new): Json<NewProposal>)
     parse(&cx.governance().dry_run(&checked_proposal(cx, new, &own_signer(cx).await?).await?.actions).await?.body)
 }
 
-/// Each attempt has another signature, so the ledger's request IDs cannot join them. The proposal's nonce does.
+/// Each attempt has another signature, so nodes refuse a repetition. The caller then gets the first proposal, which has the same nonce.
+/// If the settings have changed in between, the repetition has other actions, and the refusal stands.
 async fn propose(cx: Context<'_>, write: Write, Json(new): Json<NewProposal>) -> Result<Submitted, ApiError> {
     let signer = own_signer(cx).await?;
     let mut body = checked_proposal(cx, new, &signer).await?;
-    if let Some(id) = write.request_id {
+    if let Some(id) = &write.request_id {
         let derived = id.derive("proposal");
         // A later attempt reads a later constitution, so this nonce names no transaction.
         body.nonce = if Feature::PinnedSettings.is_in(signer.constitution.protocol_number()) {
@@ -142,16 +143,29 @@ async fn propose(cx: Context<'_>, write: Write, Json(new): Json<NewProposal>) ->
         };
     }
     let request = Request::Propose(signer.sign(&body, &cx.state.client.identity())?);
-    match cx.governance().submit(&request).await {
-        Ok(response) => Submitted::new(response.txid, response.view),
-        Err(GovernanceError::Refused(refusal))
-            if refusal.code == "ProposalKnown"
-                && let Some(id) = refusal.message.split(' ').find_map(|word| word.parse().ok()) =>
-        {
+    match submit(cx, request, write.request_id).await {
+        Err(error) if ["ProposalKnown", "RequestIdReused"].contains(&error.code()) => {
+            let id = find_proposal(cx, proposal_digest(&signer.network, &body)).await?.ok_or(error)?;
             let view = cx.governance().proposal(id).await?.view;
             Submitted::earlier(view.summary.submitted.txid.as_deref(), &view)
         }
-        Err(error) => Err(error.into()),
+        result => result,
+    }
+}
+
+/// The ID of the proposal with this digest.
+async fn find_proposal(cx: Context<'_>, digest: synod_types::Digest) -> Result<Option<u64>, ApiError> {
+    let digest = digest.to_hex();
+    let mut after = 0;
+    loop {
+        let page = cx.governance().proposals(Which::All, after).await?.view;
+        if let Some(found) = page.proposals.iter().find(|proposal| proposal.digest == digest) {
+            return Ok(Some(found.id));
+        }
+        match page.next {
+            Some(next) if next > after => after = next,
+            _ => return Ok(None),
+        }
     }
 }
 

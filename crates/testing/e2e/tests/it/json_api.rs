@@ -221,10 +221,12 @@ fn members_vote_with_their_own_keys_or_the_gateways() {
     let events = second.get(&format!("/v1/events?wait=20&after={}", before.as_str().unwrap_or("0")));
     assert_eq!(events["events"][0]["event"], "proposed");
 
-    assert_eq!(
-        second.ok("POST /v1/proposals", json!({"actions": [{"action": "set_proposal_expiry", "seconds": 86_400}]}))["proposal"],
-        2
-    );
+    let once = format!("POST /v1/proposals?request_id={}", second.new_request_id());
+    let expiring_after = |seconds: u64| json!({"actions": [{"action": "set_proposal_expiry", "seconds": seconds}]});
+    let submitted = second.ok(&once, expiring_after(86_400));
+    assert_eq!(submitted["proposal"], 2);
+    assert_eq!(second.ok(&once, expiring_after(86_400)), submitted);
+    second.refuses(&once, expiring_after(90_000), 422, "RequestIdReused");
     assert_eq!(second.sign_and_submit("members/member-2", json!({"withdrawal": 2}))["status"], "Withdrawn");
     assert_eq!(first.get("/v1/rules")["rules"], json!([]));
 }
