@@ -20,16 +20,24 @@ use crate::{LinkError, Response};
 /// What the client has learned about the network's time.
 #[derive(Debug, Default)]
 pub(super) struct SigningTime {
-    /// The time, and when it was learned. It continues by the monotonic clock, so a jump of the system clock does no harm.
-    learned: Mutex<Option<(Instant, Time)>>,
+    learned: Mutex<Option<LearnedTime>>,
     /// When the nodes were last asked, even if too few have responded.
     asked_at: Mutex<Option<Instant>>,
+}
+
+/// A time that enough nodes have confirmed. It continues by the monotonic clock, so a jump of the system clock does no harm.
+#[derive(Clone, Copy, Debug)]
+struct LearnedTime {
+    time: Time,
+    learned_at: Instant,
+    /// Whether the system clock showed that time too.
+    was_clock_right: bool,
 }
 
 impl SigningTime {
     /// The time for a signature. It is that of the system clock, unless enough nodes have stated theirs.
     pub(super) fn now(&self) -> Time {
-        lock(&self.learned).map_or_else(crate::now, |(learned_at, time)| time.after(learned_at.elapsed()))
+        lock(&self.learned).map_or_else(crate::now, |learned| learned.time.after(learned.learned_at.elapsed()))
     }
 
     /// Whether the nodes were ever asked for their time.
@@ -40,10 +48,16 @@ impl SigningTime {
     /// Learns from the `statuses` of those of all `nodes` that have responded.
     pub(super) fn learn<'r>(&self, statuses: impl Iterator<Item = &'r Response>, nodes: usize) {
         *lock(&self.asked_at) = Some(Instant::now());
-        let stated = statuses.filter_map(stated_time).collect();
+        let stated: Vec<_> = statuses.filter_map(stated_time).collect();
+        let is_clock_confirmed = stated.iter().copied().any(agrees_with_clock);
         // If this began at the system clock again, one node could undo a correction by agreeing with that clock.
         if let Some(time) = corrected(self.now(), stated, nodes) {
-            *lock(&self.learned) = Some((Instant::now(), time));
+            let was_clock_right = agrees_with_clock(time);
+            *lock(&self.learned) = Some(LearnedTime { time, learned_at: Instant::now(), was_clock_right });
+        } else if is_clock_confirmed {
+            // The monotonic clock stands still while a machine is suspended. One node suffices to return to a system clock that
+            // needed no correction, because a new client would sign by that clock too.
+            lock(&self.learned).take_if(|learned| learned.was_clock_right);
         }
     }
 
@@ -56,6 +70,11 @@ impl SigningTime {
 /// Whether a node has refused the time of a signature.
 pub(super) fn refuses_time(error: &LinkError) -> bool {
     matches!(error, LinkError::Busy(reason) if code_in_summary(reason) == Some("SignatureNotCurrent"))
+}
+
+fn agrees_with_clock(time: Time) -> bool {
+    let clock = crate::now();
+    clock.since(time).max(time.since(clock)) <= MARGIN
 }
 
 /// The time in a status. Releases up to 0.2.0 state none.
@@ -75,16 +94,18 @@ fn corrected(own: Time, mut stated: Vec<Time>, nodes: usize) -> Option<Time> {
     stated.sort_unstable();
     let at_most = *stated.get(witnesses - 1)?;
     let at_least = stated[stated.len() - witnesses];
-    // A status has whole seconds, and has waited for the others. So a clock that is nearly right is the better one.
-    let margin = CLIENT_CLOCK_ERROR_MAX / 2;
-    if own.since(at_most) > margin {
+    if own.since(at_most) > MARGIN {
         return Some(at_most);
     }
-    if at_least.since(own) > margin {
+    if at_least.since(own) > MARGIN {
         return Some(at_least);
     }
     Some(own)
 }
+
+/// How far a right clock may be from a stated time. A status has whole seconds, and has waited for the others. So a clock that is
+/// nearly right is the better one.
+const MARGIN: Duration = Duration::from_secs(CLIENT_CLOCK_ERROR_MAX.as_secs() / 2);
 
 /// The pause before refusals make a client ask for the time again. Many of its requests may be refused at once.
 const LEARN_AGAIN_AFTER: Duration = Duration::from_secs(2);
@@ -104,6 +125,22 @@ mod tests {
         let asked_at = lock(&time.asked_at).unwrap();
         *lock(&time.asked_at) = asked_at.checked_sub(LEARN_AGAIN_AFTER);
         assert!(time.is_doubted_by(&LinkError::Busy("too old (SignatureNotCurrent, status 503)".into())));
+    }
+
+    /// The learned time is an hour behind the system clock, and only one of four nodes responds.
+    #[test]
+    fn one_node_ends_a_suspension_but_no_correction() {
+        let hour = Duration::from_secs(3_600);
+        let clock = crate::now();
+        let rows = [(true, clock, true), (false, clock, false), (true, clock.after(hour), false)];
+        for (was_clock_right, stated, follows_clock) in rows {
+            let time = SigningTime::default();
+            *lock(&time.learned) =
+                Some(LearnedTime { time: clock.before(hour), learned_at: Instant::now(), was_clock_right });
+            let body = format!(r#"{{"time":{}}}"#, stated.seconds()).into();
+            time.learn([Response { status: 200, txid: None, body }].iter(), 4);
+            assert_eq!(time.now() >= clock, follows_clock, "{was_clock_right}, {stated:?}");
+        }
     }
 
     #[test]
