@@ -7,6 +7,20 @@ use std::os::unix::net::UnixStream;
 use synod_crypto::ActorKey;
 
 use super::*;
+use crate::migration::scenarios::continue_disk;
+
+/// The last release has written the disk.
+#[test]
+fn a_new_image_continues_a_released_disk() {
+    let _lock = lock_heavy_tests();
+    continue_disk(|node, use_node| {
+        let image = build_image(synod(), &node.dir.with_file_name("image"));
+        let machine = Machine::start(node, &image);
+        use_node();
+        machine.wait_for(FROM_SNAPSHOT, 1);
+        machine.stop();
+    });
+}
 
 #[test]
 #[ignore = "boots seven emulated machines"]

@@ -11,9 +11,18 @@ use super::network::script;
 
 pub fn record(sandbox: &Sandbox, release: &Path) {
     for (file, questions) in [(ANSWERS, QUESTIONS), (LASTING_ANSWERS, LASTING_QUESTIONS)] {
-        let answers: BTreeMap<_, _> = questions.lines().map(|command| (command, ask(sandbox, command))).collect();
-        fs::write(release.join(file), format!("{:#}\n", json!(answers))).unwrap();
+        write(sandbox, questions, &release.join(file));
     }
+}
+
+/// Records the answers to the commands in these lines, for [`check_lasting`].
+pub fn record_lasting(sandbox: &Sandbox, questions: &str, release: &Path) {
+    write(sandbox, questions, &release.join(LASTING_ANSWERS));
+}
+
+fn write(sandbox: &Sandbox, questions: &str, file: &Path) {
+    let answers: BTreeMap<_, _> = questions.lines().map(|command| (command, ask(sandbox, command))).collect();
+    fs::write(file, format!("{:#}\n", json!(answers))).unwrap();
 }
 
 /// Compares the answers that hold until the network continues.

@@ -6,21 +6,19 @@ use std::time::{Duration, Instant};
 
 use synod_e2e::{Sandbox, status, wait_until, write_until};
 
-use crate::snapshots::{all_clients, compare_history, sealed, write_until_copies_are_offered};
+use super::network::reconfigure;
+use crate::snapshots::{all_clients, compare_history, has_confirmed_state, sealed};
 
-/// Needs the smallest interval between snapshots. It writes in small steps, because the repository keeps every byte.
-pub fn record(sandbox: &Sandbox) {
-    let dir = &sandbox.nodes[0].dir;
-    write_until("node 1 has history on disk", || {
-        sandbox.synod(&["bench", "erc20", "--transactions", "200", "--batch", "50"]).succeeded();
-        (!sealed(dir, "history").is_empty()).then_some(())
+/// The ledger exceeds the smallest interval between snapshots already. So this adds little, because the repository keeps every byte.
+pub fn record(sandbox: Sandbox) -> Sandbox {
+    sandbox.decide("action = 'set_segment_size'\nbytes = 65536");
+    let sandbox = reconfigure(sandbox, "snapshot_interval_mib", 1.into());
+    write_until("all nodes have confirmed the snapshot", || {
+        sandbox.put(2, "small");
+        all_clients(&sandbox).iter_mut().all(has_confirmed_state).then_some(())
     });
-    let earlier = sealed(dir, "snapshot").pop();
-    write_until("node 1 has a snapshot that lists the history", || {
-        sandbox.put(2, &"x".repeat(60_000));
-        (sealed(dir, "snapshot").pop() != earlier).then_some(())
-    });
-    write_until_copies_are_offered(sandbox);
+    assert!(!sealed(&sandbox.nodes[0].dir, "history").is_empty());
+    sandbox
 }
 
 /// Node 1 has kept the release's files, and gives the same answers as the nodes that have executed the ledger.

@@ -2,12 +2,15 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate};
-use synod_crypto::{ActorKey, PlatformKey, sha256};
-use synod_e2e::{Finished, Options, Sandbox, shell};
+use synod_crypto::{ActorKey, DecryptionKey, NodeKey, PlatformKey, sha256};
+use synod_daemon::admission::{Proposal, owner};
+use synod_e2e::{Finished, Options, Sandbox, decide, shell};
+use synod_governance::hybrid_keys::ShareKeyParts;
+use synod_governance::{Action, SetShareKey};
 use synod_types::Time;
 
 use crate::confidential::quoted;
@@ -16,7 +19,7 @@ use crate::stock_tools::{account, cast};
 /// Starts a new network in `folder`, with co-signatures and all adapters.
 pub fn found(folder: &Path) -> Sandbox {
     let dir = folder.join("net");
-    write_keys(&dir);
+    write_first_keys(&dir);
     let mut constitution = String::from(CONSTITUTION);
     for (role, name) in actors() {
         writeln!(constitution, "[[{role}]]\nname = '{name}'\ncertificate_file = 'net/{role}s/{name}.crt'").unwrap();
@@ -32,18 +35,35 @@ pub fn found(folder: &Path) -> Sandbox {
     Sandbox::with(Options { dir: Some(dir), arguments })
 }
 
-/// Stops the network, and writes its archive into the folder `release`.
-pub fn pack(sandbox: Sandbox, release: &Path) {
-    let stopped = sandbox.stop();
-    shell(PACK, stopped.dir.parent().unwrap(), &[("RELEASE", release.as_os_str())]).succeeded();
+/// Has members register their share keys.
+pub fn register_share_keys(sandbox: &Sandbox) {
+    for member in MEMBERS {
+        decide(&sandbox.dir, &sandbox.dir.join(format!("members/{member}.share.toml")));
+    }
 }
 
-/// Starts the network of the folder `release` in `folder`.
-pub fn unpack(release: &Path, folder: &Path) -> Sandbox {
+/// Stops the network. Only node 1 keeps its history and its newest snapshot.
+pub fn stop_and_trim(sandbox: Sandbox) {
+    let stopped = sandbox.stop();
+    shell(TRIM, &stopped.dir, &[]).succeeded();
+}
+
+/// Writes the archive of the stopped network in `folder` into the folder `release`.
+pub fn pack(folder: &Path, release: &Path) {
+    shell(PACK, folder, &[("RELEASE", release.as_os_str())]).succeeded();
+}
+
+/// Writes the network of the folder `release` to `folder`, and returns its directory.
+pub fn unpack(release: &Path, folder: &Path) -> PathBuf {
     shell(&format!("tar --extract --file {}", quoted(&release.join("network.tar.xz"))), folder, &[]).succeeded();
     let dir = folder.join("net");
     write_keys(&dir);
-    Sandbox::with(Options { dir: Some(dir), arguments: Vec::new() })
+    dir
+}
+
+/// Starts the network in the directory `dir`.
+pub fn start(dir: &Path) -> Sandbox {
+    Sandbox::with(Options { dir: Some(dir.to_owned()), arguments: Vec::new() })
 }
 
 /// Restarts all nodes with one more setting in `node.toml`.
@@ -105,6 +125,13 @@ pub fn seed(name: &str) -> [u8; 32] {
     sha256(&[name.as_bytes()]).0
 }
 
+/// Writes the keys for a new network into the directory `dir`.
+pub fn write_first_keys(dir: &Path) {
+    fs::create_dir(dir).unwrap();
+    fs::write(dir.join(HAS_DECRYPTION_KEYS), "").unwrap();
+    write_keys(dir);
+}
+
 /// Writes the keys of the actors and the platform, with certificates that are valid now.
 fn write_keys(dir: &Path) {
     let validity = Validity::endless(Time(0));
@@ -116,8 +143,31 @@ fn write_keys(dir: &Path) {
         fs::write(folder.join(format!("{name}.key")), key.expose_pem()).unwrap();
         fs::write(folder.join(format!("{name}.crt")), certify(&key, &name, validity).to_pem()).unwrap();
     }
-    fs::write(dir.join("platform.key"), PlatformKey::from_seed(&seed("platform")).expose_pem()).unwrap();
+    let mut platform = PlatformKey::from_seed(&seed("platform"));
+    if dir.join(HAS_DECRYPTION_KEYS).exists() {
+        platform = platform.with_decryption_key(Some(decryption_key("platform")));
+        for member in MEMBERS {
+            write_share_key(&dir.join("members"), member);
+        }
+    }
+    fs::write(dir.join("platform.key"), platform.expose_pem()).unwrap();
     shell("synod node vouch --dir node-1 --issuer members/member-1", dir, &[]).succeeded();
+}
+
+/// Writes the share key of `member` into `folder`, and the proposal that registers it.
+fn write_share_key(folder: &Path, member: &str) {
+    let name = format!("{member}.share");
+    let key = NodeKey::from_seed(&seed(&name)).with_decryption_key(Some(decryption_key(&name)));
+    fs::write(folder.join(&name), key.expose_pem()).unwrap();
+
+    let id = owner(folder.join(format!("{member}.crt")).to_str().unwrap()).unwrap();
+    let public_key = Some(ShareKeyParts::join(key.verifying_key(), key.encryption_key()));
+    let proposal = Proposal::text("set a share key".into(), Action::SetShareKey(SetShareKey { id, public_key }));
+    fs::write(folder.join(format!("{name}.toml")), proposal).unwrap();
+}
+
+fn decryption_key(name: &str) -> DecryptionKey {
+    DecryptionKey::from_seed(&seed(&format!("{name} decryption")))
 }
 
 /// The role and the name of each actor.
@@ -125,6 +175,11 @@ fn actors() -> impl Iterator<Item = (&'static str, String)> {
     let of_role = |role| (1..=3).map(move |number| (role, format!("{role}-{number}")));
     of_role("member").chain(of_role("participant"))
 }
+
+const MEMBERS: [&str; 3] = ["member-1", "member-2", "member-3"];
+
+/// An empty file in the networks of release 0.3.0 and later. Earlier platforms had no decryption key.
+const HAS_DECRYPTION_KEYS: &str = "has-decryption-keys";
 
 /// A vault needs the nodes of four organisations. The fourth is a participant, so that two ballots decide a proposal.
 const NODE_OWNERS: [&str; 4] = ["member-1", "member-2", "member-3", "participant-3"];
@@ -154,11 +209,15 @@ const [file, url, key] = process.argv.slice(1);
 const { login } = await import(file);
 console.log((await login(url, new Wallet(key))).url);"#;
 
-/// Only node 1 keeps its history and its newest snapshot. The proxy's port may belong to another program when the network continues.
+const TRIM: &str = "
+rm -f node-[!1]/ledger/*.sealed
+ls node-1/ledger/snapshot_*.sealed | head -n -1 | xargs -r rm";
+
+/// The ports of a proxy and a bucket may belong to other programs when the network continues.
 const PACK: &str = r#"
-(cd net && rm -rf auditor members participants platform.* accounts.json cookie proposal.toml node-*/log node-[!1]/ledger/*.sealed)
-ls net/node-1/ledger/snapshot_*.sealed | head -n -1 | xargs -r rm
+(cd net && rm -rf auditor members participants platform.* accounts.json cookie proposal.toml)
+rm -f net/node-*/log net/node-*/archive.env net/node-*/ledger/origin.toml
 sed -i "s|$PWD/net/||" net/network.json
-sed -i /^source_proxy/d net/node-*/node.toml
-test -z "$(grep -rl -e 'PRIVATE KEY' -e private_key -e "$PWD" net)"
-tar --create --xz --owner=0 --group=0 --file "$RELEASE/network.tar.xz" net"#;
+sed -i '/^source_proxy/d; /^archive = "s3:/d' net/node-*/node.toml
+if grep -rl -e 'PRIVATE KEY' -e private_key -e "$PWD" net || find net -lname '/*' | grep .; then exit 1; fi
+tar --create --sparse --sort=name --owner=0 --group=0 net | xz --lzma2=preset=6,dict=32MiB >"$RELEASE/network.tar.xz""#;
