@@ -69,6 +69,7 @@ pub use identity::{AuthDependencies, Caller, IdentityRefused, LastChange, Monito
 pub use lease::Renewal;
 pub use mode::Mode;
 pub use policy::{Members, Policy, PolicyRefused, Verdict};
+pub use proposals::outdated::check_raise_is_current;
 pub use proposals::propose::{Draft, check_draft, check_platforms};
 pub use proposals::standing::{Condition, Predicate, RuleRefused, StandingRule, Subject};
 pub use proposals::tally::{Choice, Tally};

@@ -15,6 +15,7 @@ const OWNERS: &[&str] = &[
     "crates/core/node/src/log/certification.rs",
     "crates/core/agreement/",
     "crates/core/consensus/",
+    "crates/core/governance/src/defaults.rs",
     "crates/core/governance/src/mode.rs",
     "crates/core/governance/src/tables.rs",
     "crates/core/governance/src/gate/liars.rs",

@@ -22,6 +22,7 @@ use crate::proposals::powers::further_policies;
 use crate::proposals::replaced_settings::record_replaced;
 use crate::proposals::succession::{outdated_successions, remove_ballots, with_new_key};
 use crate::proposals::tally::Tally;
+use crate::protocol::Feature;
 use crate::tables::{
     ABANDONED, DECIDED, DECISIONS, EXPIRING, Mark, NODES, NODES_PENDING, OPEN, PROPOSALS, ProposalId, Read, Tables,
 };
@@ -40,7 +41,10 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
         close(work, id, proposal, Status::Rejected, (&tally, policies), &[])?;
         return Ok(true);
     }
-    let mut reasons = outdated_settings(work.state, proposal)?;
+    let mut reasons = Vec::new();
+    if work.tables().has(Feature::PinnedSettings)? {
+        reasons = outdated_settings(work.state, proposal)?;
+    }
     if reasons.is_empty() && policies.iter().any(|policy| policy.verdict == Verdict::Open) {
         return Ok(false);
     }

@@ -7,39 +7,69 @@
 //! An action that only withdraws a right, such as `revoke_auditor`, is never outdated: no other decision may hold it up.
 
 use synod_kv::{KeyCodec, Lookup, Map, MapName, State, Tx, ValueCodec};
-use synod_types::Digest;
+use synod_types::{Digest, Seqno};
 
 use crate::actions::reason::{ActionReason, Reason};
 use crate::actions::{Action, SetProtocol, firmware_key};
-use crate::entries::{Proposal, Tee};
+use crate::entries::{Proposal, Status, Tee};
 use crate::protocol::Feature;
+use crate::refused::Refused;
 use crate::statement::pinned_seqno;
 use crate::tables::{
     ACTORS, ADAPTERS, AUDITORS, AUTO_VOTES, BLOCK_INTERVAL, BOND_RULE, CHIPS, CODE, CONSEQUENCES, COSIGNING,
     ELECTION_TIMEOUT, EPOCHS, EXPIRY, FIRMWARE, HYBRID_KEYS, HYBRID_TLS, LEASE, Mark, OPERATOR_KEYS, POLICIES,
-    PROPOSERS, QUORUMS, RELEASES, REMOVED_SETTINGS, RESTART, RETENTION, RULES, Read, SAMPLE_PERCENT, SEGMENT_SIZE,
-    SHARE_KEYS, SHARE_THRESHOLD, SIGNED_REQUESTS, SOURCES, SPECULATION_GAS_MIN, STATE_QUOTA, TEES, TURN, Tables,
+    PROPOSERS, PROTOCOL, QUORUMS, RELEASES, REMOVED_SETTINGS, RESTART, RETENTION, RULES, Read, SAMPLE_PERCENT,
+    SEGMENT_SIZE, SHARE_KEYS, SHARE_THRESHOLD, SIGNED_REQUESTS, SOURCES, SPECULATION_GAS_MIN, STATE_QUOTA, TEES, TURN,
+    Tables,
 };
 
 /// One reason for each action of an open proposal whose setting has changed since the proposal's start.
 pub(crate) fn outdated_settings(state: &State, proposal: &Proposal) -> Read<Vec<ActionReason>> {
     let tables = Tables(state);
-    // The proposal that brings the rule follows it too. A leader orders that proposal only if all nodes know the rule.
+    let has_rule = tables.has(Feature::PinnedSettings)?;
     let brings_rule = SetProtocol::requested(&proposal.actions).is_some_and(|it| Feature::PinnedSettings.is_in(it));
-    if !brings_rule && !tables.has(Feature::PinnedSettings)? {
+    if !has_rule && !brings_rule {
         return Ok(Vec::new());
     }
     let start = pinned_seqno(&proposal.nonce).map_or(proposal.seqno, |pinned| pinned.0.min(proposal.seqno));
+    // Earlier protocols record no removals. So a proposal from that time may bring back an entry that members have removed since.
+    let may_miss_removals = has_rule && state.version(PROTOCOL.name(), &[]) > Some(Seqno(start));
     let mut reasons = Vec::new();
     for (place, action) in proposal.actions.iter().enumerate() {
         if only_withdraws(action) {
             continue;
         }
-        if Entry::set_by(action, tables)?.is_some_and(|entry| entry.has_changed_after(state, start)) {
+        let Some(entry) = Entry::set_by(action, tables)? else { continue };
+        let has_changed = entry.last_change(state).map_or(may_miss_removals, |changed| changed.0 > start);
+        if has_changed {
             reasons.push(ActionReason { action: Some(place), reason: Reason::SettingsChanged });
         }
     }
     Ok(reasons)
+}
+
+/// Checks a request that follows the transaction `last`, and leads from the tables `before` to those `after`.
+///
+/// The proposal that brings this rule must follow it too. It cannot fail under the earlier protocol, because nodes and auditors with
+/// the earlier release would compute another result. So the leader refuses the ballot that would accept it.
+///
+/// # Errors
+/// If the request raises the protocol with an outdated proposal.
+pub fn check_raise_is_current(before: &State, after: Tables<'_>, last: Seqno) -> Result<(), Refused> {
+    if Tables(before).has(Feature::PinnedSettings)? || !after.has(Feature::PinnedSettings)? {
+        return Ok(());
+    }
+    for entry in after.decided(last.next().0) {
+        let ((_, id), _) = entry?;
+        let is_accepted = after.decision(id)?.is_some_and(|decision| decision.status == Status::Accepted);
+        if is_accepted && let Some(proposal) = Tables(before).proposal(id)? {
+            let reasons = outdated_settings(before, &proposal)?;
+            if !reasons.is_empty() {
+                return Err(Refused::Actions { reasons });
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Records that `action` has just removed its entry, if it has. A missing entry has no version that would show the change.
@@ -156,10 +186,11 @@ impl Entry {
         Ok(Some(entry))
     }
 
-    fn has_changed_after(&self, state: &State, seqno: u64) -> bool {
+    /// The last transaction that has written or removed it, as far as the tables know.
+    fn last_change(&self, state: &State) -> Option<Seqno> {
         let written = state.version(&self.map, &self.key);
         let removed = state.version(REMOVED_SETTINGS.name(), &self.digest().key_bytes());
-        written.max(removed).is_some_and(|changed| changed.0 > seqno)
+        written.max(removed)
     }
 
     /// Its key in [`REMOVED_SETTINGS`]. The name of a map contains no zero byte.

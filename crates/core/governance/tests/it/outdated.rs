@@ -134,10 +134,29 @@ fn other_settings_and_withdrawals_are_not_held_up() {
 
 #[test]
 fn the_proposal_that_brings_the_rule_follows_it() {
+    let reasons = vec![ActionReason { action: Some(1), reason: Reason::SettingsChanged }];
+    for (overtaking, expected) in
+        [(settings("log", "a"), Ok(())), (quota(Some(2 << 20)), Err(Refused::Actions { reasons }))]
+    {
+        let mut network = Network::new(PROTOCOL_7);
+        let id = network.propose(vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_8 }), quota(Some(1 << 20))]);
+        network.decide(overtaking);
+        assert_eq!(network.view(id).is_outdated, expected.is_err());
+        let (before, last) = (network.world.state.clone(), network.world.seqno);
+        assert_eq!(network.accept(id), Status::Accepted, "the results of protocol 7 stay as they are");
+        assert_eq!(check_raise_is_current(&before, network.world.tables(), last), expected);
+    }
+}
+
+#[test]
+fn a_removal_from_before_the_rule_is_not_undone() {
     let mut network = Network::new(PROTOCOL_7);
-    let id = network.propose(vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_8 }), quota(Some(1 << 20))]);
-    network.decide(quota(Some(2 << 20)));
+    network.decide(grant(Part::Application));
+    let id = network.propose(vec![grant(Part::Both)]);
+    network.decide(revocation());
+    network.decide(Action::SetProtocol(SetProtocol { number: PROTOCOL_8 }));
     assert_eq!(network.accept(id), Status::Failed);
+    network.decide(grant(Part::Both));
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use synod_governance::legacy::idempotency_keys;
 use synod_governance::protocol::{self, FIRST, LATEST};
 use synod_governance::statement::proposed;
-use synod_governance::{Refused, SetProtocol, Tables, check_platforms};
+use synod_governance::{Refused, SetProtocol, Tables, check_platforms, check_raise_is_current};
 use synod_kv::State;
 use synod_types::NodeId;
 
@@ -30,7 +30,7 @@ pub fn reported_by_all(cx: &Context) -> u32 {
 ///
 /// # Errors
 /// If it proposes or decides a protocol that a node may not know, or a node on a platform of a later protocol. Also if it
-/// skips protocol 6 while a source allows writes.
+/// skips protocol 6 while a source allows writes, or raises the protocol with an outdated proposal.
 pub fn check_protocol(cx: &Context, request: &ClientRequest, after: &State) -> Result<(), Refused> {
     #[cfg(feature = "adversary")]
     if cx.skips_gate() {
@@ -40,12 +40,10 @@ pub fn check_protocol(cx: &Context, request: &ClientRequest, after: &State) -> R
     let in_force = cx.governance().mode().protocol();
     proposals.iter().try_for_each(|body| check_platforms(&body.actions, in_force))?;
     let after = Tables::new(after);
-    idempotency_keys::check_skip(
-        Tables::new(cx.governance().state()),
-        after,
-        cx.log().chain.last().tip.seqno,
-        &proposals,
-    )?;
+    let before = cx.governance().state();
+    let last = cx.log().chain.last().tip.seqno;
+    idempotency_keys::check_skip(Tables::new(before), after, last, &proposals)?;
+    check_raise_is_current(before, after, last)?;
     let requested = proposals.iter().filter_map(|body| SetProtocol::requested(&body.actions));
     let number = requested.fold(after.protocol()?, protocol::highest);
     let known = protocol_of_all(cx);
