@@ -75,6 +75,20 @@ class Certified(unittest.TestCase):
         for form in [receipt, stripped]:
             self.assertEqual(certificate_alone.verify(form, None), case["txid"])
 
+    def test_a_receipt_from_before_the_first_term_needs_a_certificate_or_consent(self) -> None:
+        case = VECTORS["cosigned"]
+        receipt, stripped = base64.b64decode(case["receipt"]), base64.b64decode(case["stripped"])
+        upgraded = Service(case["upgraded"])
+        self.assertEqual(upgraded.verify(receipt, None), case["txid"])
+        self.assertIn("allow_uncertified", self.refuses("NotCertified", upgraded.verify, stripped, None).hint)
+        self.assertEqual(Service(case["upgraded"], allow_uncertified=True).verify(stripped, None), case["txid"])
+        self.refuses("NotCertified", Service(case["service"], allow_uncertified=True).verify, stripped, None)
+
+    def test_a_second_history_is_refused(self) -> None:
+        pem = VECTORS["cosigned"]["upgraded"]
+        for label in ["SYNOD SERVICE HISTORY V1", "SYNOD SIGNER HISTORY V1"]:
+            self.refuses("ServiceNotValid", Service, pem.rstrip() + pem[pem.index(f"BEGIN {label}") :])
+
     def test_an_event_needs_its_certificate(self) -> None:
         verify = Service(EVENT["service"]).verify_certified_event
         text = json.dumps(CERTIFIED_EVENT)

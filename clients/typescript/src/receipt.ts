@@ -27,24 +27,29 @@ import type { Schemas } from "./schemas.js";
 export class Service {
   readonly #terms: Term[];
   readonly #voters: Voters[];
+  readonly #allowUncertified: boolean;
 
-  private constructor(terms: Term[], voters: Voters[]) {
+  private constructor(terms: Term[], voters: Voters[], allowUncertified: boolean) {
     this.#terms = terms;
     this.#voters = voters;
+    this.#allowUncertified = allowUncertified;
   }
 
   /**
    * Reads a single certificate, or the output of `synod node service --out` or `Client.getService`. The latter also has
-   * the earlier keys, each of which is accepted for the transactions of its term only. If the PEM names voters for a
-   * transaction, its receipt must carry their certificate.
+   * the earlier keys, each of which is accepted for the transactions of its term only. If the PEM names any voters,
+   * each receipt must carry their certificate.
+   *
+   * `allowUncertified` waives that for transactions from before protocol 8, or without co-signatures. Any single node can
+   * forge such a receipt, with any content.
    *
    * Get the PEM from a source that you trust.
    */
-  static async fromPem(pem: Content): Promise<Service> {
+  static async fromPem(pem: Content, { allowUncertified = false }: { allowUncertified?: boolean } = {}): Promise<Service> {
     try {
       const text = toText(pem);
       const terms = await readTerms(text);
-      return new Service(terms, await readVoters(text, terms[terms.length - 1].key));
+      return new Service(terms, await readVoters(text, terms[terms.length - 1].key), allowUncertified);
     } catch (error) {
       const hint = "use service.crt, or the file of synod node service --out";
       throw new SynodError("ServiceNotValid", `the service's PEM is invalid: ${(error as Error).message}`, hint);
@@ -62,8 +67,26 @@ export class Service {
     const expected = await claims;
     const { txid, seqno, root } = await this.#verifySigned(splitCertified(receipt)?.receipt ?? receipt, expected);
     const trusted = this.#voters.filter(({ first, last }) => first <= seqno && seqno <= last).map(({ digest }) => digest);
-    if (trusted.length > 0) await verifyCertificate(await parseCertified(receipt), txid, root, trusted);
+    if (trusted.length > 0) {
+      await verifyCertificate(await parseCertified(receipt), txid, root, trusted);
+    } else if (this.#voters.length > 0 && !this.#allowUncertified) {
+      await this.#verifyOutsideTerms(receipt, txid, seqno, root);
+    }
     return txid;
+  }
+
+  /** A forger would name such a transaction. But the voters of the next term may have certified it. */
+  async #verifyOutsideTerms(receipt: Uint8Array, txid: string, seqno: bigint, root: Bytes): Promise<void> {
+    const later = this.#voters.filter(({ first }) => seqno < first).map(({ digest }) => digest);
+    try {
+      await verifyCertificate(await parseCertified(receipt), txid, root, later.slice(0, 1));
+    } catch {
+      const message = "no voters in the PEM have certified this transaction, so one node could have made the receipt";
+      const hint =
+        "fetch it with { certified: true }, and use verifyCertified; " +
+        "to rely on the word of a single node, use Service.fromPem(pem, { allowUncertified: true })";
+      throw new SynodError("NotCertified", message, hint);
+    }
   }
 
   async #verifySigned(
@@ -276,6 +299,8 @@ async function readVoters(pem: string, key: CryptoKey): Promise<Voters[]> {
 }
 
 async function signedBlock(pem: string, label: string, key: CryptoKey): Promise<Bytes> {
+  // Parsers could disagree on which block counts.
+  if (pem.split(`BEGIN ${label}`).length > 2) throw new Error(`it has several blocks ${label}`);
   const block = pemBlock(pem, label);
   const content = block.slice(0, -64);
   if (!(await crypto.subtle.verify(ES256, key, block.slice(-64), concat("synod service history v1\0", content)))) {

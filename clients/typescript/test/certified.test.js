@@ -64,6 +64,25 @@ test("a service that names voters demands their certificate", async () => {
   for (const form of [receipt, stripped]) assert.equal(await certificateAlone.verify(form, null), txid);
 });
 
+test("a receipt from before the first term needs a certificate or consent", async () => {
+  const { service: founded, upgraded: pem, txid } = VECTORS.cosigned;
+  const receipt = Buffer.from(VECTORS.cosigned.receipt, "base64");
+  const stripped = Buffer.from(VECTORS.cosigned.stripped, "base64");
+  const upgraded = await Service.fromPem(pem);
+  assert.equal(await upgraded.verify(receipt, null), txid);
+  await assert.rejects(upgraded.verify(stripped, null), { code: "NotCertified", hint: /allowUncertified/ });
+  const consent = { allowUncertified: true };
+  assert.equal(await (await Service.fromPem(pem, consent)).verify(stripped, null), txid);
+  await refuses("NotCertified", (await Service.fromPem(founded, consent)).verify(stripped, null));
+});
+
+test("a second history is refused", async () => {
+  const pem = VECTORS.cosigned.upgraded;
+  for (const label of ["SYNOD SERVICE HISTORY V1", "SYNOD SIGNER HISTORY V1"]) {
+    await refuses("ServiceNotValid", Service.fromPem(pem.trimEnd() + pem.slice(pem.indexOf(`BEGIN ${label}`))));
+  }
+});
+
 test("an event needs its certificate", async () => {
   const text = JSON.stringify(CERTIFIED_EVENT);
   const { trusted } = VECTORS.event;

@@ -35,11 +35,15 @@ class Service:
     """The keys of a network's service. Get the PEM from a source that you trust.
 
     It is a single certificate, or the output of `synod node service --out` or `Client.get_service`. The latter also
-    has the earlier keys, each of which is accepted for the transactions of its term only. If the PEM names voters for
-    a transaction, its receipt must carry their certificate.
+    has the earlier keys, each of which is accepted for the transactions of its term only. If the PEM names any
+    voters, each receipt must carry their certificate.
+
+    `allow_uncertified` waives that for transactions from before protocol 8, or without co-signatures. Any single node
+    can forge such a receipt, with any content.
     """
 
-    def __init__(self, pem: str | bytes) -> None:
+    def __init__(self, pem: str | bytes, *, allow_uncertified: bool = False) -> None:
+        self._allow_uncertified = allow_uncertified
         text = pem if isinstance(pem, str) else pem.decode("latin-1")
         try:
             terms = _read_terms(text)
@@ -61,7 +65,22 @@ class Service:
         trusted = [voters.digest for voters in self._voters if voters.first <= parsed.txid.seqno <= voters.last]
         if trusted:
             _certificate.verify(_certificate.parse(receipt), str(parsed.txid), parsed.root, trusted)
+        elif self._voters and not self._allow_uncertified:
+            self._verify_outside_terms(receipt, parsed)
         return str(parsed.txid)
+
+    def _verify_outside_terms(self, receipt: bytes, parsed: _Receipt) -> None:
+        """A forger would name such a transaction. But the voters of the next term may have certified it."""
+        later = [voters.digest for voters in self._voters if parsed.txid.seqno < voters.first]
+        try:
+            _certificate.verify(_certificate.parse(receipt), str(parsed.txid), parsed.root, later[:1])
+        except SynodError:
+            message = "no voters in the PEM have certified this transaction, so one node could have made the receipt"
+            hint = (
+                "fetch it with certified=True, and use verify_certified; "
+                "to rely on the word of a single node, use Service(pem, allow_uncertified=True)"
+            )
+            raise SynodError("NotCertified", message, hint) from None
 
     def _verify_signed(self, receipt: bytes, claims: bytes | str | None) -> _Receipt:
         expected = digest_bytes(claims) if isinstance(claims, str) else claims
@@ -238,6 +257,9 @@ def _read_voters(text: str, key: ec.EllipticCurvePublicKey) -> list[_Voters]:
 
 
 def _signed_block(text: str, label: str, key: ec.EllipticCurvePublicKey) -> bytes:
+    # Parsers could disagree on which block counts.
+    if text.count(f"BEGIN {label}") > 1:
+        raise ValueError(f"it has several blocks {label}")
     block = _pem_block(text, label)
     content, signature = block[:-64], block[-64:]
     if not is_signed(key, b"synod service history v1\0" + content, signature):

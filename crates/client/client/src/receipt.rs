@@ -25,6 +25,9 @@ pub enum ReceiptError {
     /// The receipt has no valid certificate of the trusted voters.
     #[error(transparent)]
     NotCertified(#[from] NotCertified),
+    /// The file names voters, but none for this transaction. [`Service::allowing_uncertified`] accepts such a receipt.
+    #[error("no voters in the service's file have certified this transaction, so one node could have made the receipt")]
+    OutsideTerms,
 }
 
 /// A trusted certificate of the service, with the histories of its keys and signers if available.
@@ -33,6 +36,7 @@ pub struct Service {
     certificate: Certificate,
     history: Option<ServiceHistory>,
     signers: SignerHistory,
+    allows_uncertified: bool,
 }
 
 /// A verified receipt, and the key that signed it.
@@ -67,7 +71,14 @@ impl Service {
         let certificate = Certificate::from_pem(text)?;
         let key = certificate.verifying_key()?;
         let history = ServiceHistory::from_pem(text, &key)?;
-        Ok(Self { certificate, history, signers: SignerHistory::from_pem(text, &key)? })
+        Ok(Self { certificate, history, signers: SignerHistory::from_pem(text, &key)?, allows_uncertified: false })
+    }
+
+    /// Also accepts receipts without a certificate, for the transactions outside the voters' terms: those from before protocol 8,
+    /// or without co-signatures. Any single node can forge such a receipt, with any content.
+    #[must_use]
+    pub fn allowing_uncertified(self) -> Self {
+        Self { allows_uncertified: true, ..self }
     }
 
     /// The keys of the service. Without a key history in the text, the certificate's key counts as the first one.
@@ -98,7 +109,7 @@ impl Service {
     }
 
     /// Verifies a receipt under the certificate's key. With a key history, earlier keys are accepted for the
-    /// transactions of their term. If the text names voters for the transaction, the receipt must carry their certificate.
+    /// transactions of their term. If the text names any voters, the receipt must carry their certificate.
     ///
     /// # Errors
     /// If the receipt is invalid.
@@ -106,23 +117,35 @@ impl Service {
         Ok(self.verify_with_cosigners(receipt)?.0)
     }
 
-    /// Like [`Self::verify`], and returns who has co-signed. That is `None` if the text names no voters for the transaction.
+    /// Like [`Self::verify`], and returns who has co-signed. That is `None` only if the text names no voters, or after
+    /// [`Self::allowing_uncertified`].
     ///
     /// # Errors
     /// If the receipt is invalid.
     pub fn verify_with_cosigners(&self, receipt: &[u8]) -> Result<(Verification, Option<Certification>), ReceiptError> {
         let verified = self.verify_signed(&without_certificate(receipt)?)?;
+        let seqno = verified.receipt.txid.seqno;
         let mut refused = None;
-        for trusted in self.signers.cosigners_of(verified.receipt.txid.seqno) {
+        for trusted in self.signers.cosigners_of(seqno) {
             match certification(receipt, verified.receipt.root, trusted) {
                 Ok(certification) => return Ok((verified, Some(certification))),
                 Err(reason) => refused = Some(reason),
             }
         }
-        match refused {
-            Some(reason) => Err(reason.into()),
-            None => Ok((verified, None)),
+        if let Some(reason) = refused {
+            return Err(reason.into());
         }
+        // The voters of the first term have usually co-signed before protocol 8 too.
+        if let Some(next_term) = self.signers.terms.iter().find(|term| seqno < term.first)
+            && let Ok(certification) = certification(receipt, verified.receipt.root, next_term.cosigners)
+        {
+            return Ok((verified, Some(certification)));
+        }
+        // A forger chooses the transaction, and so would name one outside all terms.
+        if !self.signers.terms.is_empty() && !self.allows_uncertified {
+            return Err(ReceiptError::OutsideTerms);
+        }
+        Ok((verified, None))
     }
 
     /// Verifies a receipt, and that more than two thirds of the voters have co-signed it: those with the digest `trusted`, or the
@@ -182,7 +205,36 @@ pub fn verify_receipt(bytes: &[u8], service: &CertificateDer<'_>) -> Result<Veri
 
 #[cfg(test)]
 mod tests {
+    use synod_types::Seqno;
+
     use super::*;
+
+    #[test]
+    fn a_receipt_outside_the_terms_needs_a_certificate_or_consent() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/certified-vectors.json");
+        let vectors: serde_json::Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        let field = |name: &str| vectors["cosigned"][name].as_str().unwrap().to_owned();
+        let certified = data_encoding::BASE64.decode(field("receipt").as_bytes()).unwrap();
+        let stripped = data_encoding::BASE64.decode(field("stripped").as_bytes()).unwrap();
+        let voters = |service: &Service, receipt: &[u8]| {
+            service.verify_with_cosigners(receipt).map(|(_, certification)| certification.map(|by| by.voters))
+        };
+
+        let mut service = Service::from_pem(&field("service")).unwrap();
+        let missing = ReceiptError::NotCertified(NotCertified::Missing);
+        assert_eq!(voters(&service.clone().allowing_uncertified(), &stripped), Err(missing));
+
+        service.signers.terms[0].first = Seqno(9);
+        assert_eq!(voters(&service, &certified), Ok(Some(4)));
+        assert_eq!(voters(&service, &stripped), Err(ReceiptError::OutsideTerms));
+        assert_eq!(voters(&service.clone().allowing_uncertified(), &stripped), Ok(None));
+
+        service.signers.terms[0].cosigners = Digest([7; 32]);
+        assert_eq!(voters(&service, &certified), Err(ReceiptError::OutsideTerms));
+
+        service.signers.terms.clear();
+        assert_eq!(voters(&service, &stripped), Ok(None));
+    }
 
     #[test]
     fn invalid_certificates_and_receipts_have_different_errors() {

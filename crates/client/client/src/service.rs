@@ -5,11 +5,11 @@ use std::time::Duration;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use synod_crypto::rotated::{check_service, is_endorsed};
-use synod_crypto::{Certificate, VerifyingKey};
-use synod_ledger::{ServiceHistory, SignerHistory, VoterTerm};
+use synod_crypto::{Certificate, VerifyingKey, pem};
+use synod_ledger::{ServiceHistory, SignerHistory};
 use synod_types::{NodeId, Time, TxId};
 
-use crate::{Client, ClientError, ReceiptError, Request, Response, Service, now};
+use crate::{Client, ClientError, LinkError, ReceiptError, Request, Response, Service, now};
 
 /// The service's certificates and key history, verified from the pinned key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,8 +23,9 @@ pub struct ServiceCertificates {
     pub history: ServiceHistory,
     /// Whether the pinned key has been replaced.
     pub is_new: bool,
-    /// The voters that certify receipts.
-    terms: Vec<VoterTerm>,
+    signers: SignerHistory,
+    /// The part of `text` before the history of the signers.
+    keys_text: String,
     text: String,
 }
 
@@ -62,6 +63,15 @@ impl ServiceCertificates {
         &self.text
     }
 
+    /// Whether the text names voters, and so makes verifiers demand their certificate.
+    pub fn names_voters(&self) -> bool {
+        !self.signers.terms.is_empty()
+    }
+
+    fn without_signers(self) -> Self {
+        Self { signers: SignerHistory::default(), text: self.keys_text.clone(), ..self }
+    }
+
     /// Parses a node's response, and checks at `now` that it follows from the key `pinned`.
     ///
     /// A signature of the pinned key is not sufficient, because the service also signs the certificates of nodes.
@@ -89,7 +99,14 @@ impl ServiceCertificates {
         let text = String::from_utf8(text.to_vec()).map_err(|_| unreadable)?;
         let history = ServiceHistory::from_pem(&text, &key).ok().flatten().ok_or(no_history)?;
         let signers = SignerHistory::from_pem(&text, &key).map_err(|_| "voters that the service has not signed")?;
-        Ok(Self { certificate, endorsements, history, is_new, terms: signers.terms, text })
+
+        // Another parser could find other blocks in the node's own text, so only the checked ones are handed on.
+        let block = |label: &str| pem::find(label, &text).map(|bytes| pem::encode(label, &bytes)).unwrap_or_default();
+        let mut keys_text: String =
+            std::iter::once(&certificate).chain(&endorsements).map(|one| one.to_pem()).collect();
+        keys_text.push_str(&block(ServiceHistory::PEM_LABEL));
+        let checked_text = format!("{keys_text}{}", block(SignerHistory::PEM_LABEL));
+        Ok(Self { certificate, endorsements, history, is_new, signers, keys_text, text: checked_text })
     }
 }
 
@@ -98,28 +115,43 @@ impl Client {
     /// one.
     ///
     /// # Errors
-    /// If no node responds, a response does not follow from the pinned certificate, or two responses conflict.
+    /// If no node responds, a response does not follow from the pinned certificate, or two responses conflict. If a node names
+    /// voters, also unless most nodes of the network file name the same.
     ///
     /// # Panics
     /// If it is not called within a tokio runtime.
     pub async fn service(&self) -> Result<ServiceInForce, ClientError> {
+        latest(self.ask_for_service().await?)
+    }
+
+    /// Like [`Self::service`], for callers that need only the keys: one response is enough. The text names no voters, so it must
+    /// not be handed to verifiers of receipts.
+    ///
+    /// # Errors
+    /// If no node responds, a response does not follow from the pinned certificate, or the keys in two responses conflict.
+    ///
+    /// # Panics
+    /// If it is not called within a tokio runtime.
+    pub async fn service_keys(&self) -> Result<ServiceCertificates, ClientError> {
+        latest_keys(self.ask_for_service().await?)
+    }
+
+    /// One answer or error for each node of the network file.
+    async fn ask_for_service(&self) -> Result<Vec<NodeAnswer>, ClientError> {
         let pinned = Certificate::from_der(self.pinned().to_vec()).and_then(|certificate| certificate.verifying_key());
         let pinned =
             pinned.map_err(|_| ClientError::CertificatesRefused(rustls::Error::General("not on P-256".into())))?;
         let request = Request { at_least: self.mark(), ..Request::get("/node/service") };
-        let none = |node, source| ClientError::NoNodeAnswered { within: Duration::ZERO, node, source };
-        let answers = self.send_to_all(&request).await.into_iter().map(|(node, answer)| {
-            (node, answer.map_err(|error| none(node, error)).and_then(|response| read(node, &response, &pinned)))
-        });
-        let mut answers: Vec<_> = answers.collect();
+        let mut answers = read_all(self.send_to_all(&request).await, &pinned);
         if answers.iter().all(|(_, answer)| matches!(answer, Err(ClientError::NoNodeAnswered { .. }))) {
-            // The nodes may be starting.
-            let response = self.send(request).await?;
+            // The nodes may be starting. Once one responds, the others may do so too.
+            let response = self.send(request.clone()).await?;
             let node = self.preferred();
+            answers = read_all(self.send_to_all(&request).await, &pinned);
             answers.retain(|(asked, _)| *asked != node);
             answers.push((node, read(node, &response, &pinned)));
         }
-        latest(answers)
+        Ok(answers)
     }
 
     /// The verifier for receipts of the pinned key. It asks no node, so it lacks the other keys of [`Self::service`].
@@ -134,14 +166,20 @@ impl Client {
 /// A node's certificates with the transaction that they reflect.
 type NodeAnswer = (NodeId, Result<(ServiceCertificates, TxId), ClientError>);
 
-/// The certificates that all others lead to.
+/// Like [`latest`], regardless of what the nodes say about the signers.
+fn latest_keys(answers: Vec<NodeAnswer>) -> Result<ServiceCertificates, ClientError> {
+    let keys_alone = |(node, answer): NodeAnswer| (node, answer.map(|(told, at)| (told.without_signers(), at)));
+    Ok(latest(answers.into_iter().map(keys_alone).collect())?.certificates)
+}
+
+/// The certificates that all others lead to, with the signers that most nodes name.
 fn latest(answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
     let known =
         |(node, answer): &NodeAnswer| answer.as_ref().ok().map(|(certificates, _)| (*node, certificates.clone()));
     let told: Vec<_> = answers.iter().filter_map(known).collect();
     let leads = |one: &ServiceCertificates| told.iter().find(|(_, other)| !one.history.follows(&other.history));
     let newest: Vec<_> = told.iter().filter(|(_, one)| leads(one).is_none()).collect();
-    let Some((first_node, _)) = newest.first() else {
+    let Some((first_node, first)) = newest.first() else {
         return Err(match told.first().and_then(|(_, one)| leads(one)) {
             Some((node, _)) => {
                 let what =
@@ -152,18 +190,34 @@ fn latest(answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
         });
     };
     // Every node has the service's key, so a single one could name its own voters, or none.
-    let has_majority =
-        |one: &ServiceCertificates| 2 * told.iter().filter(|(_, other)| other.terms == one.terms).count() > told.len();
-    let Some((_, certificates)) = newest.iter().find(|(_, one)| has_majority(one)) else {
-        let what = "voters that most nodes do not confirm: try again, because they may be changing";
-        return Err(ClientError::InvalidResponse { node: *first_node, what: what.into() });
+    let is_cosigned = told.iter().any(|(_, one)| one.names_voters());
+    let counted_nodes = if is_cosigned { answers.len() } else { told.len() };
+    let has_majority = |one: &ServiceCertificates| {
+        2 * told.iter().filter(|(_, other)| other.signers == one.signers).count() > counted_nodes
     };
-    let certificates = certificates.clone();
+    let certificates = match newest.iter().find(|(_, one)| has_majority(one)) {
+        Some((_, confirmed)) => confirmed.clone(),
+        None if is_cosigned => {
+            let what = "voters that most nodes of the network file do not confirm: try again once these nodes run, \
+                and remove former nodes from that file";
+            return Err(ClientError::InvalidResponse { node: *first_node, what: what.into() });
+        }
+        // Nodes of release 0.3.0 name no signers, and may be half of the network.
+        None => first.clone().without_signers(),
+    };
     let knows = |(node, answer): NodeAnswer| {
         let answer = answer.map(|(certificates, at)| KnownKey { key: certificates.history.in_force().key.clone(), at });
         NodeKeyReport { node, answer }
     };
     Ok(ServiceInForce { certificates, nodes: answers.into_iter().map(knows).collect() })
+}
+
+fn read_all(responses: Vec<(NodeId, Result<Response, LinkError>)>, pinned: &VerifyingKey) -> Vec<NodeAnswer> {
+    let answers = responses.into_iter().map(|(node, response)| match response {
+        Ok(response) => (node, read(node, &response, pinned)),
+        Err(source) => (node, Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source })),
+    });
+    answers.collect()
 }
 
 fn read(node: NodeId, response: &Response, pinned: &VerifyingKey) -> Result<(ServiceCertificates, TxId), ClientError> {
@@ -180,11 +234,10 @@ mod tests {
     use synod_crypto::rotated::endorsement;
     use synod_crypto::x509::{Validity, node_certificate, service_certificate};
     use synod_crypto::{ServiceKey, VerifyingKey};
-    use synod_ledger::ServiceIdentity;
-    use synod_types::{Seqno, View};
+    use synod_ledger::{ServiceIdentity, VoterTerm};
+    use synod_types::{Digest, Seqno, View};
 
     use super::*;
-    use crate::LinkError;
 
     const NOW: Time = Time(1_700_000_000_000_000);
 
@@ -259,21 +312,54 @@ mod tests {
         assert_eq!(read(&(certificates(&key(2), &by) + &of_another), &key(1)), Err(NONE));
     }
 
+    /// The block of a history with at most one term, and one node.
+    fn signers_block(voters: Option<u8>, node_key: u8) -> String {
+        let term = |voters: u8| VoterTerm { first: Seqno(0), last: None, cosigners: Digest([voters; 32]) };
+        let terms = voters.map(term).into_iter().collect();
+        SignerHistory { terms, first_node_keys: vec![Digest([node_key; 32])] }.to_pem(&ServiceIdentity::new(key(1)))
+    }
+
+    fn answer(node: u64, voters: Option<u8>, node_key: u8) -> NodeAnswer {
+        let told = text(&key(1), &[]) + &signers_block(voters, node_key);
+        let certificates = ServiceCertificates::read(told.as_bytes(), key(1).verifying_key(), NOW).unwrap();
+        (NodeId(node), Ok((certificates, txid(5))))
+    }
+
+    fn silent(node: u64) -> NodeAnswer {
+        let node = NodeId(node);
+        (node, Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source: LinkError::TimedOut }))
+    }
+
     #[test]
-    fn one_node_cannot_name_its_own_voters() {
-        let service = key(1);
-        let answer = |node, voters: Option<u8>| -> NodeAnswer {
-            let term = |voters| VoterTerm { first: Seqno(0), last: None, cosigners: synod_types::Digest([voters; 32]) };
-            let signers = SignerHistory { terms: voters.map(term).into_iter().collect(), first_node_keys: Vec::new() };
-            let text = text(&service, &[]) + &signers.to_pem(&ServiceIdentity::new(service.clone()));
-            let certificates = ServiceCertificates::read(text.as_bytes(), service.verifying_key(), NOW).unwrap();
-            (NodeId(node), Ok((certificates, txid(5))))
-        };
-        for lie in [Some(6), None] {
-            let found = latest(vec![answer(1, lie), answer(2, Some(7)), answer(3, Some(7))]).unwrap();
-            assert_eq!(found.certificates.terms[0].cosigners.0, [7; 32]);
-            assert!(latest(vec![answer(1, lie), answer(2, Some(7))]).is_err());
+    fn one_node_cannot_name_its_own_signers() {
+        for (voters, node_key) in [(Some(6), 1), (None, 1), (Some(7), 2)] {
+            let found = latest(vec![answer(1, voters, node_key), answer(2, Some(7), 1), answer(3, Some(7), 1)]);
+            let signers = found.unwrap().certificates.signers;
+            assert_eq!((signers.terms[0].cosigners.0, signers.first_node_keys[0].0), ([7; 32], [1; 32]));
+            assert!(latest(vec![answer(1, voters, node_key), answer(2, Some(7), 1)]).is_err());
         }
+    }
+
+    #[test]
+    fn voters_need_most_of_the_listed_nodes_but_keys_do_not() {
+        let one_of_three = || vec![answer(1, Some(6), 1), silent(2), silent(3)];
+        assert!(latest(one_of_three()).is_err());
+        assert!(!latest_keys(one_of_three()).unwrap().to_pem().contains(SignerHistory::PEM_LABEL));
+        assert!(latest(vec![answer(1, Some(6), 1)]).unwrap().certificates.names_voters());
+
+        assert!(latest(vec![answer(1, None, 1), silent(2), silent(3)]).is_ok());
+        let disputed = latest(vec![answer(1, None, 1), answer(2, None, 2)]).unwrap();
+        assert!(!disputed.certificates.to_pem().contains(SignerHistory::PEM_LABEL));
+    }
+
+    #[test]
+    fn only_checked_blocks_are_handed_on() {
+        let (keys, honest) = (text(&key(1), &[]), signers_block(Some(7), 1));
+        let hidden = signers_block(Some(6), 1);
+        let told = format!("{}{}{honest}", keys.trim_end(), hidden.trim_start_matches('-'));
+        assert!(told.contains(&hidden), "the hidden block shares its dashes with the one before");
+        let certificates = ServiceCertificates::read(told.as_bytes(), key(1).verifying_key(), NOW).unwrap();
+        assert_eq!(certificates.to_pem(), format!("{keys}{honest}"));
     }
 
     #[test]
@@ -283,10 +369,6 @@ mod tests {
             let certificates =
                 ServiceCertificates::read(text(key, by).as_bytes(), pinned.verifying_key(), NOW).unwrap();
             (NodeId(node), Ok((certificates, txid(at))))
-        };
-        let silent = |node| {
-            let node = NodeId(node);
-            (node, Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source: LinkError::TimedOut }))
         };
         let first = || told(1, &key(1), &[], 9);
         let second = || told(2, &key(2), &[key(1)], 15);

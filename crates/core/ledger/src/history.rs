@@ -35,6 +35,9 @@ pub struct ServiceTerm {
 pub struct HistoryRefused;
 
 impl ServiceHistory {
+    /// The label of its PEM block.
+    pub const PEM_LABEL: &'static str = HISTORY_TAG;
+
     /// The history of a service that starts with the key `first`.
     pub fn new(first: VerifyingKey) -> Self {
         Self(vec![ServiceTerm { key: first, after: None }])

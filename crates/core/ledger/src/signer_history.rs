@@ -17,7 +17,7 @@ use crate::seal::ServiceIdentity;
 /// The voters and the nodes of a network, as far as its ledger is committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SignerHistory {
-    /// Oldest first. The receipts of transactions in no term need no certificate.
+    /// Oldest first. The receipts of transactions in no term carry no certificate by default.
     pub terms: Vec<VoterTerm>,
     /// The digest of the first key of each slot. A node is listed only after all nodes have checked the members' approval.
     pub first_node_keys: Vec<Digest>,
@@ -37,6 +37,9 @@ pub struct VoterTerm {
 }
 
 impl SignerHistory {
+    /// The label of its PEM block.
+    pub const PEM_LABEL: &'static str = SIGNERS_TAG;
+
     /// The digests of the voters that may certify the transaction `seqno`, or name successors that do. None if its receipt needs no
     /// certificate.
     pub fn cosigners_of(&self, seqno: Seqno) -> impl Iterator<Item = Digest> {

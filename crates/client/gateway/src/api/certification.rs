@@ -35,7 +35,7 @@ pub(super) async fn verify(
     // The key history takes a request to every node, so only the receipts of other keys wait for it.
     let mut service = client.pinned_service().map_err(ApiError::invalid_response)?;
     if matches!(service.verify(receipt), Err(ReceiptError::Receipt(_))) {
-        let keys = client.service().await?.certificates;
+        let keys = client.service_keys().await?;
         service = Service::from_pem(keys.to_pem()).map_err(ApiError::invalid_response)?;
     }
     verify_under(&service, receipt, txid, trusted)

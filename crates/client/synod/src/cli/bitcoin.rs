@@ -128,7 +128,9 @@ Example:
   synod node service --out voters.crt
   synod bitcoin reserves --json > reserves.json
   synod receipt get $(jq -r .txid reserves.json) --out reserves.receipt
-  synod receipt verify reserves.receipt --bitcoin reserves.json --service voters.crt";
+  synod receipt verify reserves.receipt --bitcoin reserves.json --service voters.crt
+
+Before protocol 8, add --certified to synod receipt get, and --genesis LEDGER_DIR to synod receipt verify.";
 
 const KEYS_EXAMPLE: &str = r#"Example:
   bitcoin-cli scantxoutset start "[\"$(synod bitcoin beacon --descriptor vault.txt)\"]" |

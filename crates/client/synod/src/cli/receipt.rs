@@ -32,7 +32,7 @@ pub enum ReceiptCommand {
     /// A file from synod node service --out also lists earlier keys, which are accepted for the transactions of their
     /// term only. A single certificate does not contain the term of its key.
     ///
-    /// If the file names voters for the transaction, the receipt must carry their certificate. With --json, "certified" is then
+    /// If the file names any voters, the receipt must carry their certificate. With --json, "certified" is then
     /// {"signers", "voters", "cosigners"}, and otherwise null.
     Verify(Box<ReceiptVerifyArgs>),
 }
@@ -96,6 +96,11 @@ pub struct ReceiptVerifyArgs {
     /// Like --genesis, for the voters with this digest, which synod node status shows.
     #[arg(long, value_name = "DIGEST", conflicts_with = "genesis")]
     pub cosigners: Option<B256>,
+    /// Accept a receipt without a certificate, if its transaction is from before protocol 8 or was not co-signed.
+    ///
+    /// Any single node can forge such a receipt, with any content.
+    #[arg(long, conflicts_with_all = ["genesis", "cosigners", "bitcoin"])]
+    pub allow_uncertified: bool,
     /// Check that the transaction wrote or deleted a message at this key.
     #[arg(long, requires = "change")]
     pub key: Option<u64>,

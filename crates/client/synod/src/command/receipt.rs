@@ -35,8 +35,8 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
         if args.certified { client.certified_receipt(args.txid).await } else { client.receipt(args.txid).await }?;
     match &args.out {
         Some(path) => {
-            let keys = if path.is_file() { client.service().await.ok() } else { None };
-            let service = keys.and_then(|found| Service::from_pem(found.certificates.to_pem()).ok());
+            let keys = if path.is_file() { client.service_keys().await.ok() } else { None };
+            let service = keys.and_then(|keys| Service::from_pem(keys.to_pem()).ok());
             // Nodes give out such a receipt again.
             let is_older = |old: &[u8]| service.is_some_and(|service| service.verify(old).is_ok());
             crate::overwrite::replace_older(path, &receipt, "a receipt of this network", is_older)?;
@@ -49,7 +49,10 @@ async fn get(args: ReceiptGetArgs, json: bool) -> Result<(), Failure> {
 }
 
 fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
-    let service = service(args.service.as_deref(), args.network.as_deref())?;
+    let mut service = service(args.service.as_deref(), args.network.as_deref())?;
+    if args.allow_uncertified {
+        service = service.allowing_uncertified();
+    }
     let bytes = synod_files::bytes(&args.file, RECEIPT_FILE_BYTES_MAX)?;
     let Parsed { receipt: bytes, txid, event } = match event_receipt::parse(&bytes)? {
         Some(parsed) => parsed,
@@ -71,13 +74,13 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
     };
     if certified.is_none() {
         let what = "the service's file names no voters for this transaction, so one node could have made the receipt";
-        let hint =
-            "use a new file from synod node service --out; if that names none either, name them with --cosigners";
+        let hint = "use a new file from synod node service --out; before protocol 8, fetch the receipt with --certified, \
+            and name the voters with --genesis or --cosigners";
         // A vault exists only with co-signatures.
         if args.bitcoin.is_some() {
             return Err(Failure::new(what, hint));
         }
-        if !service.signers().terms.is_empty() || CertifiedReceipt::from_file(&bytes).is_ok() {
+        if !args.allow_uncertified && CertifiedReceipt::from_file(&bytes).is_ok() {
             eprintln!("warning: {what}\nhint: {hint}");
         }
     }
@@ -305,6 +308,10 @@ fn refused(error: ReceiptError) -> Failure {
         }
         ReceiptError::Receipt(ReceiptRefused::KeyNotInForce { .. }) => {
             "the service did not use the signing key at that time: do not rely on the receipt, and inform the members"
+        }
+        ReceiptError::OutsideTerms => {
+            "for a co-signed transaction from before protocol 8, fetch the receipt with --certified, and name the voters with \
+            --genesis or --cosigners; to rely on the word of a single node, add --allow-uncertified"
         }
         ReceiptError::NotCertified(CertificateRefused::Missing) => {
             "do not rely on it: fetch it again, with --certified if it is older than protocol 8; if members have switched \

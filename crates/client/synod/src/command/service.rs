@@ -1,11 +1,14 @@
 //! `synod node service`: the service's current certificate after a key rotation.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 use synod_client::{Client, NodeKeyReport, ServiceInForce};
 use synod_crypto::Certificate;
 use synod_types::TxId;
 
 use crate::cli::NodeServiceArgs;
+use crate::command::receipt;
 use crate::failure::{Failure, Hint};
 use crate::output;
 use crate::overwrite::replace_older;
@@ -13,13 +16,16 @@ use crate::overwrite::replace_older;
 /// Prints the service's current certificate, or writes it to a file.
 ///
 /// # Errors
-/// If no node responds, or the certificate does not follow from the pinned one.
+/// If no node responds, or the certificate does not follow from the pinned one, or the nodes hide the voters.
 pub async fn service(args: NodeServiceArgs, json: bool) -> Result<(), Failure> {
     let network = args.network.load()?;
     let hint = "set the service's certificate in the network file";
     let pinned = Certificate::from_der(network.service.to_vec()).hint(hint)?.spki_digest();
     let found = Client::with_options(network, output::client_options())?.service().await?;
     let certificates = &found.certificates;
+    if !certificates.names_voters() {
+        check_no_voters_are_known(&args.network.network, args.out.as_deref())?;
+    }
     if let Some(path) = &args.out {
         let is_older = |old: &[u8]| {
             let key = synod_types::text::decode(old)
@@ -42,6 +48,18 @@ pub async fn service(args: NodeServiceArgs, json: bool) -> Result<(), Failure> {
     }
     if !certificates.is_new {
         eprintln!("the pinned certificate is current, according to these nodes");
+    }
+    Ok(())
+}
+
+/// A network keeps the terms of its voters for ever. So if the pinned file or the one to replace has any, a response without is false.
+fn check_no_voters_are_known(network_file: &Path, out: Option<&Path>) -> Result<(), Failure> {
+    let pinned = receipt::service(None, Some(network_file)).ok();
+    let replaced = out.filter(|path| path.is_file()).and_then(|path| receipt::service(Some(path), None).ok());
+    if pinned.iter().chain(&replaced).any(|service| !service.signers().terms.is_empty()) {
+        let what = "the responding nodes name no voters, although the pinned file or the one to replace does";
+        let hint = "nothing was written; check that both files are of this network, and try again once most nodes run";
+        return Err(Failure::new(what, hint));
     }
     Ok(())
 }
@@ -80,4 +98,25 @@ fn as_json(found: &ServiceInForce, pinned: &str) -> Value {
         "keys": keys.collect::<Vec<_>>(),
         "nodes": nodes.collect::<Vec<_>>(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_file_with_voters_is_never_replaced_by_one_without() {
+        let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/certified-vectors.json");
+        let vectors: Value = serde_json::from_slice(&fs::read(vectors).unwrap()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (network_file, out) = (dir.path().join("network.json"), dir.path().join("voters.crt"));
+        let is_refused = || check_no_voters_are_known(&network_file, Some(out.as_path())).is_err();
+        assert!(!is_refused());
+        fs::write(&out, vectors["service"].as_str().unwrap()).unwrap();
+        assert!(!is_refused());
+        fs::write(&out, vectors["cosigned"]["service"].as_str().unwrap()).unwrap();
+        assert!(is_refused());
+    }
 }

@@ -73,7 +73,7 @@ async fn encrypt(client: &Client, place: CredentialUse<'_>, value: &[u8]) -> Res
     if let Some(key) = client.credential_key().await? {
         return Ok(place.encrypt(&key, value, &random_bytes()));
     }
-    let service = client.service().await?.certificates;
+    let service = client.service_keys().await?;
     eprintln!("warning: the network has no hybrid keys, so only an elliptic curve protects this credential");
     Ok(place.encrypt_to_service(&service.history.in_force().key, value, &random_bytes()))
 }

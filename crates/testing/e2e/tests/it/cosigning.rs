@@ -146,7 +146,11 @@ fn members_switch_the_mode_on_and_change_the_voters_under_load() {
     let verified =
         |file: &str| sandbox.synod(&["receipt", "verify", file, "--json", "--service", &service]).succeeded().json();
     assert_eq!(verified(&file)["certified"]["voters"], 4);
-    assert_eq!(verified(&certified(&sandbox, &before))["certified"], Value::Null);
+    let earlier = certified(&sandbox, &before);
+    assert_refused(&sandbox.synod(&["receipt", "verify", &earlier, "--service", &service]), "one node could have made");
+    let allowed =
+        sandbox.synod(&["receipt", "verify", &earlier, "--json", "--service", &service, "--allow-uncertified"]);
+    assert_eq!(allowed.succeeded().json()["certified"], Value::Null);
     load.stop();
 
     let sandbox = sandbox.stop().resume();

@@ -39,6 +39,9 @@ pub fn check_lasting(sandbox: &Sandbox, release: &Path) {
 fn compare(sandbox: &Sandbox, file: &Path) {
     let answers: BTreeMap<String, Value> = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
     for (command, expected) in answers {
+        // Once a new file names voters, the receipts from before protocol 8 need this option.
+        let command =
+            command.replace("--service service.crt --json", "--service service.crt --allow-uncertified --json");
         let answer = ask(sandbox, &command);
         assert!(contains(&answer, &expected), "{}: {command}\n{answer:#}", file.display());
     }
