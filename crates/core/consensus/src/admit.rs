@@ -399,7 +399,7 @@ pub fn check_view(view: View, ours: View) -> Result<(), PeerMisbehaved> {
     if view.0 == 0 || view.0 > NUMBER_MAX {
         return Err(PeerMisbehaved::NumberOutOfRange { what: "view", found: view.0 });
     }
-    if view.0 > RECOVERED_VIEWS_MAX && view.0 > ours.0.saturating_add(VIEW_JUMP_MAX) {
+    if view.0 > SKIPPED_VIEW_MAX && view.0 > ours.0.saturating_add(VIEW_JUMP_MAX) {
         return Err(PeerMisbehaved::ViewJump { found: view, ours });
     }
     Ok(())
@@ -419,6 +419,6 @@ fn names(read: ReadContext, expected: NodeId) -> Result<(), PeerMisbehaved> {
 /// How far a view may exceed ours: ten elections per second during thirteen years offline.
 const VIEW_JUMP_MAX: u64 = 1 << 32;
 
-/// A node accepts any view up to this one, because recoveries skip a hundred views for each second: enough for three centuries.
+/// A node accepts any view up to this one, because recoveries and restarts skip a hundred views for each second: enough for centuries.
 /// It is a tiny part of all views, so a liar still needs a billion jumps to use them up.
-const RECOVERED_VIEWS_MAX: u64 = 1 << 40;
+pub const SKIPPED_VIEW_MAX: u64 = 1 << 40;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_types::boundary::LogRecord;
-use synod_types::{ConfigurationChange, LogIndex, NodeId, QuorumRule, Time, Untrusted};
+use synod_types::{ConfigurationChange, LogIndex, NodeId, QuorumRule, Time, Untrusted, View};
 
 use crate::admitted::Admitted;
 use crate::effect::{Appointment, Effect};
@@ -158,6 +158,10 @@ pub trait Consensus: Status + Send {
     /// # Errors
     /// If this node is not the leader, or `to` is not another voter.
     fn transfer_leadership(&mut self, to: NodeId) -> Result<(), TransferError>;
+
+    /// Ends this node's leadership, and asks the voters at once to elect it in `view`. Returns false, and does nothing, unless it is
+    /// the [synced](Status::is_synced) leader of an earlier view, and was not [appointed](Self::appoint).
+    fn skip_to(&mut self, view: View) -> bool;
 
     /// Suspends elections, and sets the view and its leader. The view may be an earlier one. With `None`, elections resume, and the
     /// current leader stays.

@@ -381,6 +381,24 @@ impl Consensus for Raft {
         Ok(())
     }
 
+    fn skip_to(&mut self, view: View) -> bool {
+        let is_elected = self.role() == Role::Leader && self.appointment.is_none();
+        if !is_elected || view <= self.view() || !self.is_synced() {
+            return false;
+        }
+        self.raw.raft.become_follower(view.0 - 1, raft::INVALID_ID);
+        self.settle();
+        if self.campaigns {
+            // As in a transfer, the voters do not wait for the last leader to fall silent.
+            let id = self.id.0;
+            let term = self.raw.raft.term;
+            let order = Message { msg_type: MessageType::MsgTimeoutNow, from: id, to: id, term, ..Message::default() };
+            self.raw.raft.step(order).expect("a follower accepts this message");
+            self.settle();
+        }
+        true
+    }
+
     fn appoint(&mut self, appointment: Option<Appointment>) {
         self.follow_appointment(appointment);
     }

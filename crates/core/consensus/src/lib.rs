@@ -94,6 +94,7 @@ mod summary;
 mod sync_gate;
 mod translate;
 
+pub use admit::SKIPPED_VIEW_MAX;
 pub use admitted::{Admitted, NewEntries};
 pub use config::{Config, ConfigError, RETAINED_BYTES_MAX};
 pub use consensus::Consensus;

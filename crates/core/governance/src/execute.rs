@@ -21,7 +21,8 @@ use crate::proposals::ballot::{vote, withdraw};
 use crate::proposals::decide::{close_expired, status_of};
 use crate::proposals::propose::propose;
 use crate::proposals::rules::{remove_rule, set_rule};
-use crate::recovery::recover;
+use crate::protocol::Feature;
+use crate::recovery::{note_possible_loss, recover};
 use crate::refused::Refused;
 use crate::request::Request;
 use crate::revocation::{revoke, revoke_below};
@@ -84,8 +85,13 @@ fn done(result: Result<(), Refused>) -> Result<Option<ProposalId>, Refused> {
 }
 
 fn pause(work: &mut Work<'_>) -> Result<(), Refused> {
+    let records_restarts = work.tables().has(Feature::SkippedViews)?;
+    if records_restarts {
+        // The disks may be old copies.
+        note_possible_loss(work)?;
+    }
     if work.tables().settings()?.restart != Restart::Vote {
-        return Err(Refused::RestartIsAutomatic);
+        return if records_restarts { Ok(()) } else { Err(Refused::RestartIsAutomatic) };
     }
     let after = Seqno(work.env.seqno.0.saturating_sub(1));
     PAUSE.put(&mut work.tx, &(), &Pause { after: after.0, root: work.env.root });

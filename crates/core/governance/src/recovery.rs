@@ -122,11 +122,17 @@ pub(crate) fn recover(work: &mut Work<'_>, approvals: &[Statement]) -> Result<()
     reasons.extend(work.tables().check_hybrid_keys()?);
     refuse_if_any(reasons)?;
     request_rotation(&mut work.tx)?;
+    note_possible_loss(work)?;
+    work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
+    Ok(())
+}
+
+/// Notes that lost transactions may have had this seqno and the next ones, so that nothing takes their IDs.
+pub(crate) fn note_possible_loss(work: &mut Work<'_>) -> Read<()> {
     skip_lost_ids(work)?;
     if work.tables().has(Feature::RecordedRecoveries)? {
         RECOVERIES.put(&mut work.tx, &work.env.seqno.0, &work.env.time.0);
     }
-    work.events.push(Event::Recovered { node, members: members.into_iter().collect() });
     Ok(())
 }
 

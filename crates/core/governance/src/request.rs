@@ -40,7 +40,8 @@ tagged! {
         6 => CloseExpired,
         /// Replaces all nodes after a disaster: signed [`crate::RecoveryBody`]s. Never in a running network.
         7 => Recover(List<Statement, APPROVALS_MAX>),
-        /// Pauses the network after a stop of all nodes. Only a leader makes this request, in the name of its owner.
+        /// Records a stop of all nodes, and pauses the network if members ask for that. Before protocol 8, it only pauses.
+        /// Only a leader makes this request, in the name of its owner.
         8 => Pause,
         /// Convicts a node. Only nodes make this request and the next three, in the name of their owners.
         9 => Convict(EncodedProof),

@@ -46,6 +46,7 @@ use self::turns::Turns;
 use self::waits::Waits;
 use self::witnesses::Witnesses;
 use crate::context::Context;
+use crate::log::chain::Position;
 use crate::log::vote_record::VoteRecord;
 use crate::reads::Reads;
 use crate::requests::Requests;
@@ -137,6 +138,11 @@ impl CommitRule {
     pub fn on_persisted(&mut self, ticket: Ticket) {
         self.legacy.on_persisted(ticket);
         self.turns.on_persisted(ticket);
+    }
+
+    /// Must see each committed entry.
+    pub fn note_commit(&mut self, position: &Position) {
+        self.turns.note_commit(position);
     }
 
     /// Notes that the entries from `from` on are about to leave the log.

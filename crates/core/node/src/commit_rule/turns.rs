@@ -29,6 +29,7 @@ use super::record_writes::RecordWrites;
 use super::replica::{LocalReplica, may_lead, position_of};
 use super::trials::Trials;
 use crate::context::Context;
+use crate::context::skipped_views::skip_target;
 use crate::log::certification::Recorded;
 use crate::log::chain::Position;
 use crate::peer::PeerMessage;
@@ -44,6 +45,8 @@ pub struct Turns {
     executing: (LogIndex, Time),
     /// The last view in which the log was truncated, and how often.
     truncations: (View, u32),
+    /// The highest view to which a committed entry lets the voters [skip](crate::context::skipped_views).
+    skip_target: View,
 }
 
 /// How often an elected leader may have a follower truncate its log: a correct one needs to remove twins, and to replace a locked entry
@@ -67,6 +70,7 @@ impl Turns {
             writes: RecordWrites::default(),
             executing: Default::default(),
             truncations: Default::default(),
+            skip_target: View(0),
         }
     }
 
@@ -129,7 +133,15 @@ impl Turns {
         if base.is_some_and(|base| base.mode.takes_turns()) {
             self.agreement.begin_turns(replica);
         }
-        self.agreement.skip_views_before(base.unwrap_or(chain.committed()).tip.entry_view);
+        let final_view = base.unwrap_or(chain.committed()).tip.entry_view;
+        self.agreement.skip_views_before(final_view.max(self.skip_target));
+    }
+
+    /// Notes a committed entry. All voters commit it, so all of them skip the same views.
+    pub fn note_commit(&mut self, position: &Position) {
+        if let Some(target) = skip_target(position).filter(|_| position.mode.takes_turns()) {
+            self.skip_target = self.skip_target.max(target);
+        }
     }
 
     /// Stores the agreement's record, and performs its outputs. Returns the confirmed reads.

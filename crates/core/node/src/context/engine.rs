@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use synod_consensus::{Config, Consensus, Restored};
-use synod_types::Time;
+use synod_types::{Time, View};
 
 use crate::context::Context;
 use crate::log::quorums;
@@ -79,6 +79,11 @@ impl Context {
         consensus.shorten_first_election_timeout();
         self.engine = Engine::Running(consensus);
         Some(UnconfirmedPeers::new(confirmed, disk))
+    }
+
+    /// Lets a leader ask for its election in the later `view`. Returns whether it has.
+    pub fn skip_to(&mut self, view: View) -> bool {
+        self.consensus_mut().is_some_and(|consensus| consensus.skip_to(view))
     }
 
     /// Gives the engine the quorum rules from the committed entry to the end of the log.

@@ -30,6 +30,7 @@ pub mod peers;
 #[cfg(feature = "adversary")]
 mod request_lies;
 pub mod routes;
+pub mod skipped_views;
 mod start;
 mod write_ahead;
 
@@ -134,7 +135,7 @@ impl Context {
         Tables::new(self.governance.committed())
     }
 
-    /// Whether the participants and the session keys at the end of the log are right for new transactions.
+    /// Whether the view, the participants and the session keys at the end of the log are right for new transactions.
     pub fn may_seal_transactions(&self) -> bool {
         let awaits_promotion = matches!(&self.engine, Engine::Running(consensus) if consensus.awaits_promotion());
         let last = self.log.chain.last();
@@ -142,6 +143,7 @@ impl Context {
             && self.log.may_use_session_keys()
             && self.participants_are_listed()
             && !awaits_promotion
+            && !skipped_views::is_marked(last)
     }
 
     /// Whether all participants at the end of the log are listed, and this node with its own key.

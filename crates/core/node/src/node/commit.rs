@@ -91,6 +91,7 @@ impl Node {
         }
         self.cx.commit_keys(&position);
         self.commit_rule.leader_quotas.note_commit(&self.cx, &self.requests.disk_space, &position);
+        self.commit_rule.note_commit(&position);
         if position.record.count > 0 {
             self.commit_block(&position);
             // The worker could not expand the adapter's writes, so this state must reach no snapshot.

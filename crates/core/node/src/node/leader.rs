@@ -164,7 +164,7 @@ impl Node {
         let Some(consensus) = self.cx.consensus() else { return false };
         consensus.transferring_to().is_none()
             && self.cx.may_seal_transactions()
-            && !self.continuity.is_awaited(&self.cx)
+            && !self.continuity.holds_requests(&self.cx)
     }
 
     /// When the next block would close, if any request waits.
@@ -254,7 +254,7 @@ impl Node {
             return;
         }
         self.apply_inherited();
-        let salt = self.cx.random();
+        let salt = self.continuity.salt_for(&mut self.cx, view);
         let time = self.cx.network_time(now);
         #[cfg(feature = "adversary")]
         let time = self.cx.hurried_time(view, time);

@@ -13,12 +13,14 @@ use synod_companion::payloads::RECOVERED_VIEW_MIN;
 use synod_consensus::Vote;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
+use synod_governance::protocol::Feature;
 use synod_governance::{Event, Refused, Request, Statement, Tables, execute};
 use synod_ledger::{BlockRefused, BlockTooLarge, Moment};
 use synod_types::boundary::{EntryKind, LogRecord};
 use synod_types::{ActorId, ConfigurationChange, ConfigurationStep, Encode, NodeId, RequestId, Time, View};
 use synod_worker::{ActorFacts, ActorKind};
 
+use crate::context::skipped_views;
 use crate::governance::{self, Governance, public_change, rotates};
 use crate::log::chain::Position;
 use crate::log::vote_record::VoteRecord;
@@ -47,7 +49,7 @@ pub enum RecoverError {
     Ledger(#[from] BlockRefused),
 }
 
-/// How many views a recovery skips, for each second since the last block of the copy. Since then, the lost nodes may have opened later
+/// How many views a recovery skips before protocol 8, for each second since the last block of the copy. Since then, the lost nodes may have opened later
 /// views, and so may the node of an earlier recovery from the same copy. Their transactions must not have the same IDs as new ones. An
 /// election takes at least a tenth of a second.
 const SKIPPED_VIEWS_PER_SECOND: u64 = 100;
@@ -89,9 +91,13 @@ impl Start {
     /// The position after an engine entry, with which the view of node `id` begins.
     fn elected(&self, id: NodeId, now: Time) -> Result<Position, BlockRefused> {
         let parent = self.node.cx.log().chain.last();
-        // Their clocks may differ by some seconds.
-        let seconds = now.since(parent.tip.time).as_secs() + 10;
-        let view = View(parent.tip.entry_view.0 + seconds * SKIPPED_VIEWS_PER_SECOND);
+        let view = if parent.mode.has(Feature::SkippedViews) {
+            skipped_views::view_after(parent, parent.tip.entry_view, now.max(parent.tip.time))
+        } else {
+            // Their clocks may differ by some seconds.
+            let seconds = now.since(parent.tip.time).as_secs() + 10;
+            View(parent.tip.entry_view.0 + seconds * SKIPPED_VIEWS_PER_SECOND)
+        };
         assert!(view >= RECOVERED_VIEW_MIN, "the adapter for payloads recognises a recovery by its view");
         let tip = parent.tip.after_engine_entry(parent.tip.index.next(), view)?;
         let record = entry(&tip, EntryKind::Engine, Bytes::new());

@@ -44,6 +44,7 @@ mod session_validity;
 mod settings;
 mod shared_snapshots;
 mod signed_batches;
+mod skipped_views;
 mod snapshots;
 mod trials;
 mod turns;

@@ -46,12 +46,13 @@ impl Exchange {
             return Err(Failure::new(409, "CursorOfOtherNetwork", "the cursor belongs to another network", hint).into());
         }
         let status = service.node.query(Query::Transaction(cursor.as_of), self.kept.clone()).await?;
-        // A recovery skips views, which makes each lost transaction invalid. An abandoned recovery may have skipped even more.
+        // A recovery and a restart of all nodes skip views, which makes each lost transaction invalid. An abandoned recovery may have
+        // skipped even more.
         let is_far_ahead =
             cursor.as_of.view.0.saturating_sub(service.committed.latest().view.0) >= RECOVERED_VIEW_MIN.0;
         if is_far_ahead || matches!(status, QueryAnswer::Transaction(TxStatus::Invalid)) {
             let message = format!(
-                "the cursor is lost: the network was recovered from a backup without transaction {}",
+                "the cursor is lost: the network continues from a backup or from old disks, without transaction {}",
                 cursor.as_of
             );
             let hint =

@@ -53,7 +53,7 @@ fn a_stopped_network_resumes() {
     assert_eq!(sandbox.synod(&["log", "get", "--key", "7"]).succeeded().stdout, "before\n");
     let written = sandbox.synod(&["log", "put", "--key", "7", "--message", "after"]).succeeded();
     let after: TxId = written.stdout.trim().parse().expect("a transaction id");
-    assert_eq!(after.seqno, before.seqno.next(), "nothing was lost and nothing came between");
+    assert_eq!(after.seqno, before.seqno.next().next(), "only the record of the restart came between");
     assert!(after.view > before.view);
 }
 
