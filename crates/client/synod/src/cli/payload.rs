@@ -23,7 +23,7 @@ pub enum PayloadCommand {
     /// With --json: {"payloads": [{"id", "author", "digest", "size", "holders", "deleted_by", "unconfirmed_nodes"}]}. A payload
     /// that expires also has "expires_at", in microseconds since 1970.
     List(NetworkArgs),
-    /// Remove a payload from all nodes. Its digest stays in the ledger. The author and each holder may do this.
+    /// Remove a payload: as its author from all nodes, and as another holder from your own. Its digest stays in the ledger.
     ///
     /// Names the holders' nodes that have not confirmed that their file is gone, as list does too. With --json, they are in
     /// "unconfirmed_nodes", which is absent if no node could ask them. In both cases, the exit status is 3.

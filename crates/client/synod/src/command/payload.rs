@@ -118,6 +118,10 @@ async fn delete(PayloadDeleteArgs { payload: args, yes }: &PayloadDeleteArgs, js
     let erasures = client.confirm_erasures().await;
     let shown = Shown::new(details, erasures.as_ref().ok());
     output::json_or_text(json, &shown, || shown.line())?;
+    let PayloadRecord { author, holders, deleted_by, .. } = &shown.details.record;
+    if deleted_by.as_ref() != Some(author) && holders.len() == 1 {
+        eprintln!("note: any other holders keep their copies until the author deletes the payload");
+    }
     let doubt = match erasures {
         Err(error) => format!("no node could find out whether the files are gone: {error}"),
         Ok(_) if shown.unconfirmed_nodes.as_ref().is_none_or(Vec::is_empty) => return Ok(()),

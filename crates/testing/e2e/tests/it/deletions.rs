@@ -77,7 +77,8 @@ fn an_older_network_needs_protocol_7_and_a_vote() {
     let template = Sandbox::start();
     let shown = template.synod(&["constitution", "show"]).succeeded().stdout;
     let template = template.stop();
-    let older = shown.replace(r#","revision":4"#, "").replace(r#", "expiry": true"#, "");
+    let older =
+        shown.replace(r#","revision":4"#, "").replace(r#", "revision": 2"#, "").replace(r#", "expiry": true"#, "");
     let older = older.replace(r#"{"deletions": true}"#, "").replace("protocol = 8", "protocol = 6");
     let lines = older.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
     let folder = template.dir.parent().unwrap();

@@ -100,6 +100,11 @@ fn holders_repair_their_files_until_the_deletion() {
 
     let digest = shell(&sandbox, &format!("synod payload get {lost} --raw | sha256sum")).succeeded().stdout;
     shell(&sandbox, &format!("synod payload delete {lost} --yes --identity members/member-3")).succeeded();
+    wait_until("the holder's own file is gone", || (!file(&second, lost).exists()).then_some(()));
+    let of_holder = shell(&sandbox, &format!("synod payload get {lost} --identity members/member-3"));
+    assert!(of_holder.status != 0 && of_holder.stderr.contains("PayloadDeleted"), "{}", of_holder.stderr);
+    assert!(shell(&sandbox, &format!("synod payload get {lost}")).succeeded().stdout.as_bytes() == largest);
+    shell(&sandbox, &format!("synod payload delete {lost} --yes")).succeeded();
     wait_until("the files are gone", || [&first, &second].iter().all(|node| !file(node, lost).exists()).then_some(()));
     assert!(shell(&sandbox, &format!("synod payload get {lost}")).stderr.contains("PayloadDeleted"));
     let listed = shell(&sandbox, "synod payload list").succeeded().stdout;
