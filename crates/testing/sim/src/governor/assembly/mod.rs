@@ -127,7 +127,8 @@ impl Assembly {
         let last = tables.proposals_last().expect(READABLE);
         let id = if self.prng.chance(CHEATS_PPM) { self.prng.between(1, last) } else { *self.prng.pick(open) };
         let named = if self.prng.chance(CHEATS_PPM) { self.prng.between(1, last) } else { id };
-        (id, tables.proposal(named).expect(READABLE).expect("no ID is left out").digest)
+        // A stop of all nodes skips IDs.
+        (id, tables.proposal(named).expect(READABLE).map(|proposal| proposal.digest).unwrap_or_default())
     }
 
     fn next_counter(&mut self) -> u64 {
