@@ -19,8 +19,7 @@ mod response;
 mod roster;
 mod sandbox;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use http::request::Parts;
@@ -54,9 +53,9 @@ pub struct Console {
     options: Options,
     live: now::Live,
     roster: roster::RosterCache,
-    /// The highest id of a proposal that a page has seen. Nodes list proposals from the oldest on. With this id, the next page
+    /// The ids of the proposals that a page has seen, ascending. Nodes list proposals from the oldest on. With these ids, the next page
     /// need not read them all again.
-    newest_proposal: AtomicU64,
+    proposal_ids: Mutex<Vec<u64>>,
     pages: Semaphore,
 }
 
@@ -70,7 +69,7 @@ impl Console {
             options,
             live: now::Live::default(),
             roster: roster::RosterCache::default(),
-            newest_proposal: AtomicU64::new(0),
+            proposal_ids: Mutex::default(),
             pages: Semaphore::new(PAGES_AT_ONCE_MAX),
         }
     }

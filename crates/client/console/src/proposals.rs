@@ -1,6 +1,6 @@
 //! Proposals, their history, and votes.
 
-use std::sync::atomic::Ordering;
+use std::sync::PoisonError;
 
 use askama::Template;
 use http::StatusCode;
@@ -37,21 +37,47 @@ struct ListPage<'p> {
 pub(crate) async fn list(console: &Console, before: Option<u64>) -> Reply {
     let governance = Governance::on(console.governance());
     let open = read_all(&governance, Which::Open, 0).await?;
-    let known = console.newest_proposal.load(Ordering::Relaxed);
-    let newest = read_all(&governance, Which::All, known).await?.last().map_or(known, |proposal| proposal.id);
-    console.newest_proposal.fetch_max(newest, Ordering::Relaxed);
+    let known = console.proposal_ids.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let ids = all_ids(&governance, known).await?;
+    console.proposal_ids.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&ids);
 
     // Open proposals do not count, or they could hide all decisions.
-    let last = before.map_or(newest, |before| newest.min(before.saturating_sub(1)));
-    let closed = (1..=last).rev().filter(|id| open.iter().all(|proposal| proposal.id != *id));
+    let oldest = ids.first().copied();
+    let mut closed = ids;
+    closed.retain(|id| before.is_none_or(|before| *id < before) && open.iter().all(|proposal| proposal.id != *id));
     let mut history = Vec::new();
-    for id in closed.take(HISTORY_ROWS) {
+    for id in closed.into_iter().rev().take(HISTORY_ROWS) {
         history.push(governance.proposal(id).await?.view);
     }
-    let older = history.get(HISTORY_ROWS - 1).map(|view| view.summary.id).filter(|id| *id > 1);
+    let older = history.get(HISTORY_ROWS - 1).map(|view| view.summary.id).filter(|id| Some(*id) != oldest);
     let InForce { constitution, .. } = InForce::parse(&governance.constitution().await?.view)?;
     let page = console.page("proposals", "Proposals");
     Ok(response::html(&ListPage { page, open, history, older, constitution, now: now().0 }))
+}
+
+/// The ids of all proposals, ascending. They have a gap after each recovery and each stop of all nodes.
+async fn all_ids(governance: &Governance, mut known: Vec<u64>) -> Result<Vec<u64>, GovernanceError> {
+    if let Some(newest) = known.pop() {
+        let later = ids_after(governance, newest.saturating_sub(1)).await?;
+        // Otherwise, the network has lost that proposal, and perhaps earlier ones.
+        if later.first() == Some(&newest) {
+            known.extend(later);
+            return Ok(known);
+        }
+    }
+    ids_after(governance, 0).await
+}
+
+async fn ids_after(governance: &Governance, mut after: u64) -> Result<Vec<u64>, GovernanceError> {
+    let mut ids = Vec::new();
+    loop {
+        let list = governance.proposals(Which::All, after).await?.view;
+        ids.extend(list.proposals.iter().map(|proposal| proposal.id));
+        match list.next.filter(|next| *next > after) {
+            Some(next) => after = next,
+            None => return Ok(ids),
+        }
+    }
 }
 
 /// The last [`LISTED_MAX`] proposals after the id `after`, oldest first.
