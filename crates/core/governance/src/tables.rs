@@ -141,7 +141,7 @@ pub(crate) const STANDING: Map<(ActorId, Digest), RuleRecord> = Map::from_static
 pub(crate) const STANDING_COUNTERS: Map<ActorId, u64> = Map::from_static("gov.standing_counters");
 pub(crate) const PROPOSALS: Map<ProposalId, Proposal> = Map::from_static("gov.proposals");
 pub(crate) const PROPOSALS_LAST: Map<(), ProposalId> = Map::from_static("gov.proposals_last");
-/// The ledger's time at each recovery, by its seqno. From protocol 6 on.
+/// The ledger's time at each recovery, by its seqno. From protocol 6 on. From protocol 8 on, a restart of all nodes counts as one.
 pub(crate) const RECOVERIES: Map<u64, u64> = Map::from_static("gov.recoveries");
 /// By digest, so that each signed proposal can be submitted only once.
 pub(crate) const PROPOSALS_BY_DIGEST: Map<Digest, ProposalId> = Map::from_static("gov.proposals_by_digest");
@@ -535,6 +535,12 @@ impl<'s> Tables<'s> {
     /// The id of the latest proposal, or the last id that a later recovery has skipped; 0 if there is none.
     pub fn proposals_last(&self) -> Read<ProposalId> {
         Ok(PROPOSALS_LAST.get(self.0, &())?.unwrap_or(0))
+    }
+
+    /// The last recovery that is not after the transaction `seqno`, from protocol 6 on.
+    pub fn last_recovery_up_to(&self, seqno: Seqno) -> Read<Option<Seqno>> {
+        let last = RECOVERIES.range_back(self.0, ..=seqno.0).next().transpose()?;
+        Ok(last.map(|(recovery, _)| Seqno(recovery)))
     }
 
     /// The time of the last recovery before the transaction `seqno`, from protocol 6 on. It tells that transaction from a lost one

@@ -2,7 +2,7 @@
 //!
 //! A stream is a position in the order of all events. Later events come from the log, or from the tables if the log
 //! does not reach back that far. Nothing is queued per client. If a client falls behind the log, its stream ends, and
-//! it can resume after its last event.
+//! it can resume after its last event. That fails if the network has lost the event, because later ones then have its position.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,12 +19,15 @@ use tokio::time::timeout;
 use crate::committed::event_log::{After, Frame, page};
 use crate::committed::governance_tables::GovernanceSnapshot;
 use crate::http::error::Failure;
+use crate::http::head::EventId;
 use crate::service::Service;
 
 /// One event stream.
 pub struct Watch {
     service: Arc<Service>,
     actor: ActorId,
+    /// The event after which the client has resumed.
+    resumed_after: Option<EventId>,
     /// The last event that was sent.
     at: EventPlace,
     /// Whether all missed events have been sent.
@@ -39,8 +42,13 @@ impl Watch {
     /// Starts after a position, or with the next event if `after` is `None`.
     ///
     /// # Errors
-    /// If the actor has too many streams.
-    pub fn begin(service: &Arc<Service>, actor: ActorId, after: Option<EventPlace>) -> Result<Self, Failure> {
+    /// If the actor has too many streams, or the network has lost that event.
+    pub fn begin(service: &Arc<Service>, actor: ActorId, after: Option<EventId>) -> Result<Self, Failure> {
+        if after.is_some_and(|event| is_lost(service, event)) {
+            let message = "the network has lost the event after which the stream should continue";
+            let hint = "it continues from a backup or from old disks: read the events again from the position 0";
+            return Err(Failure::new(409, "CursorLost", message, hint));
+        }
         let permit = service.committed.governance.watchers.take(actor, 1).ok_or_else(|| {
             let message = "this actor has too many event streams at this node";
             Failure::new(429, "TooManyWatches", message, "close another event stream, or use another node")
@@ -50,7 +58,8 @@ impl Watch {
         Ok(Self {
             service: Arc::clone(service),
             actor,
-            at: after.unwrap_or(EventPlace::end_of(txid.seqno)),
+            resumed_after: after,
+            at: after.map_or(EventPlace::end_of(txid.seqno), |event| event.place),
             is_live: false,
             tables,
             txid,
@@ -70,6 +79,10 @@ impl Watch {
         loop {
             // Mark as seen before reading the log: later changes then wake this task.
             self.tables.borrow_and_update();
+            // The client may have resumed before this node knew of the loss. Its next attempt gets the error.
+            if self.resumed_after.is_some_and(|event| is_lost(&self.service, event)) {
+                return None;
+            }
             match self.service.committed.governance.log.after(self.at) {
                 After::Frames(frames) => {
                     self.is_live = true;
@@ -121,6 +134,14 @@ impl Watch {
         let job = move || find(&service, at, until);
         self.service.pools.governance.run(self.actor, (), job).await?.ok()
     }
+}
+
+/// Whether a recovery or a restart of all nodes has begun a later view than that of `event`, at its seqno or before.
+fn is_lost(service: &Service, EventId { view, place }: EventId) -> bool {
+    let snapshot = service.committed.tables.latest();
+    let recovery = Tables(&snapshot.state).last_recovery_up_to(place.seqno).expect("the node has read these tables");
+    let recovery = recovery.and_then(|seqno| service.committed.governance.txid_of(seqno));
+    view != View(0) && recovery.is_some_and(|txid| txid.view > view)
 }
 
 /// Adds the events in its range to a page of the change feed. Returns whether the log lacks a part of that range.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use httparse::Status;
 use synod_governance::view::EventPlace;
-use synod_types::{Expiry, TxId, limits};
+use synod_types::{Expiry, TxId, View, limits};
 use synod_worker::Method;
 
 use crate::http::error::Failure;
@@ -59,7 +59,7 @@ pub struct ReadOptions {
     /// `synod-recent: true`: the state must be recent, although the request names a transaction.
     pub recent: bool,
     /// `last-event-id`: resume the event stream after this event.
-    pub last_event: Option<EventPlace>,
+    pub last_event: Option<EventId>,
     /// `synod-signature`: the actor's signature of the request.
     pub signature: Option<SignatureHeader>,
 }
@@ -99,7 +99,7 @@ impl ReadOptions {
             };
             self.signature = Some(SignatureHeader::parse(text).ok_or_else(refused)?);
         } else if name.eq_ignore_ascii_case(b"last-event-id") {
-            let place = event_place(text);
+            let place = event_id(text);
             self.last_event = Some(place.ok_or_else(|| header_refused("last-event-id is not view.seqno/place"))?);
         }
         Ok(())
@@ -246,18 +246,28 @@ fn read_options(headers: &[httparse::Header<'_>]) -> (ReadOptions, Option<Failur
     (options, refused)
 }
 
-/// Parses the position of an event: `view.seqno/place`, `view.seqno` for a transaction's last event, or `0` for the
+/// The event after which a stream continues.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EventId {
+    /// The view of its transaction; 0 if that is unknown.
+    pub view: View,
+    /// Its position.
+    pub place: EventPlace,
+}
+
+/// Parses the ID of an event: `view.seqno/place`, `view.seqno` for a transaction's last event, or `0` for the
 /// beginning.
-pub fn event_place(text: &str) -> Option<EventPlace> {
+pub fn event_id(text: &str) -> Option<EventId> {
     if text == "0" {
-        return Some(EventPlace::default());
+        return Some(EventId::default());
     }
     let (txid, place) = text.split_once('/').map_or((text, None), |(txid, place)| (txid, Some(place)));
-    let TxId { seqno, .. } = txid.parse().ok()?;
-    match place {
-        None => Some(EventPlace::end_of(seqno)),
-        Some(place) => Some(EventPlace { seqno, place: place.parse().ok()? }),
-    }
+    let TxId { view, seqno } = txid.parse().ok()?;
+    let place = match place {
+        None => EventPlace::end_of(seqno),
+        Some(place) => EventPlace { seqno, place: place.parse().ok()? },
+    };
+    Some(EventId { view, place })
 }
 
 /// Strips scheme and authority from an absolute target (RFC 9112, section 3.2.2).
@@ -331,7 +341,7 @@ mod tests {
             at_least: Some("2.14".parse().unwrap()),
             linearizable: true,
             recent: true,
-            last_event: Some(EventPlace { seqno: Seqno(14), place: 3 }),
+            last_event: Some(EventId { view: View(2), place: EventPlace { seqno: Seqno(14), place: 3 } }),
             signature: None,
         };
         let facts =

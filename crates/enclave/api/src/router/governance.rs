@@ -1,12 +1,12 @@
 //! Maps paths below `/gov/` to routes.
 
 use synod_governance::ProposalId;
-use synod_governance::view::{EventPlace, PROPOSALS_LISTED_MAX, Which};
+use synod_governance::view::{PROPOSALS_LISTED_MAX, Which};
 use synod_types::ActorId;
 use synod_worker::Method;
 
 use crate::http::error::Failure;
-use crate::http::head::event_place;
+use crate::http::head::{EventId, event_id};
 
 /// The route of a governance request.
 // Only tests may print it: requests are private.
@@ -28,7 +28,7 @@ pub enum GovRoute {
     /// `GET /gov/rules?member=…`; without a member, the client's own rules.
     Rules(Option<ActorId>),
     /// `GET /gov/events?after=…`; without a position, only new events.
-    Events(Option<EventPlace>),
+    Events(Option<EventId>),
 }
 
 /// Filters for a list of proposals.
@@ -105,11 +105,11 @@ fn member(query: &str) -> Result<Option<ActorId>, Failure> {
     Ok(member)
 }
 
-fn after(query: &str) -> Result<Option<EventPlace>, Failure> {
+fn after(query: &str) -> Result<Option<EventId>, Failure> {
     let mut after = None;
     for pair in pairs(query) {
         let ("after", id) = pair? else { return Err(query_refused("the parameter is after")) };
-        let place = event_place(id).ok_or_else(|| query_refused("after is not 0, view.seqno or view.seqno/place"))?;
+        let place = event_id(id).ok_or_else(|| query_refused("after is not 0, view.seqno or view.seqno/place"))?;
         after = Some(place);
     }
     Ok(after)
@@ -153,7 +153,8 @@ const PARAMETERS_MAX: usize = 4;
 
 #[cfg(test)]
 mod tests {
-    use synod_types::Seqno;
+    use synod_governance::view::EventPlace;
+    use synod_types::{Seqno, View};
 
     use super::*;
 
@@ -179,9 +180,10 @@ mod tests {
         check("rules", Ok(GovRoute::Rules(None)));
         check(&format!("rules?member={}", "07".repeat(32)), Ok(GovRoute::Rules(Some(ActorId([7; 32])))));
         check("events", Ok(GovRoute::Events(None)));
-        check("events?after=0", Ok(GovRoute::Events(Some(EventPlace::default()))));
-        check("events?after=2.14", Ok(GovRoute::Events(Some(EventPlace::end_of(Seqno(14))))));
-        check("events?after=2.14/3", Ok(GovRoute::Events(Some(EventPlace { seqno: Seqno(14), place: 3 }))));
+        check("events?after=0", Ok(GovRoute::Events(Some(EventId::default()))));
+        let in_view_2 = |place| Ok(GovRoute::Events(Some(EventId { view: View(2), place })));
+        check("events?after=2.14", in_view_2(EventPlace::end_of(Seqno(14))));
+        check("events?after=2.14/3", in_view_2(EventPlace { seqno: Seqno(14), place: 3 }));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! The public API of nodes matches the reference.
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
 
 use serde_json::json;
 use synod_e2e::{Client, Finished, Identity, Sandbox, run};
@@ -55,6 +57,30 @@ fn a_stopped_network_resumes() {
     let after: TxId = written.stdout.trim().parse().expect("a transaction id");
     assert_eq!(after.seqno, before.seqno.next().next(), "only the record of the restart came between");
     assert!(after.view > before.view);
+}
+
+#[test]
+fn clients_notice_that_all_disks_are_old_copies() {
+    let stopped = Sandbox::start().stop();
+    let copy = stopped.dir.with_extension("copy");
+    let copied = Command::new("cp").arg("-a").args([&stopped.dir, &copy]).status().expect("cp runs");
+    assert!(copied.success());
+    let sandbox = stopped.resume();
+    let lost = sandbox.put(7, "lost");
+    let page = sandbox.client(0).get("/node/changes?after=now").expect("the node answers").json();
+    let cursor = page["next"].as_str().expect("a page has a cursor");
+
+    let stopped = sandbox.stop();
+    fs::remove_dir_all(&stopped.dir).expect("the directory exists");
+    fs::rename(&copy, &stopped.dir).expect("the copy exists");
+    let sandbox = stopped.resume();
+    sandbox.put(8, "in its place");
+    let changes = sandbox.client(0).get(&format!("/node/changes?after={cursor}")).expect("the node answers");
+    assert_eq!(changes.json()["error"]["code"], "CursorLost");
+    let status = sandbox.client(0).get(&format!("/node/tx/{}", lost.trim())).expect("the node answers");
+    assert_eq!(status.json()["status"], "Invalid");
+    let watched = sandbox.synod(&["gov", "watch", "--after", lost.trim()]);
+    assert!(watched.status != 0 && watched.stderr.contains("has lost the event"), "{watched:?}");
 }
 
 /// Each workload prints the fields that programs rely on.
