@@ -62,6 +62,7 @@ pub fn execute(state: &State, env: &Env, caller: &Caller, request: &Request) -> 
         Request::CloseExpired => None,
         Request::Recover(approvals) => done(recover(&mut work, approvals))?,
         Request::Pause => done(pause(&mut work))?,
+        Request::RecordRestart => done(record_restart(&mut work))?,
         Request::Convict(proof) => convict(&mut work, caller.actor, proof)?,
         Request::RotateServiceKey => done(rotate_service_key(&mut work))?,
         Request::AdvanceLease(node) => done(lease::advance(&mut work, *node))?,
@@ -85,16 +86,24 @@ fn done(result: Result<(), Refused>) -> Result<Option<ProposalId>, Refused> {
 }
 
 fn pause(work: &mut Work<'_>) -> Result<(), Refused> {
-    let records_restarts = work.tables().has(Feature::SkippedViews)?;
-    if records_restarts {
-        // The disks may be old copies.
-        note_possible_loss(work)?;
-    }
     if work.tables().settings()?.restart != Restart::Vote {
-        return if records_restarts { Ok(()) } else { Err(Refused::RestartIsAutomatic) };
+        return Err(Refused::RestartIsAutomatic);
+    }
+    if work.tables().has(Feature::SkippedViews)? {
+        record_restart(work)?;
     }
     let after = Seqno(work.env.seqno.0.saturating_sub(1));
     PAUSE.put(&mut work.tx, &(), &Pause { after: after.0, root: work.env.root });
     work.events.push(Event::Paused { after });
+    Ok(())
+}
+
+/// The disks may be old copies. So the tables treat a stop of all nodes as a recovery.
+fn record_restart(work: &mut Work<'_>) -> Result<(), Refused> {
+    if !work.tables().has(Feature::SkippedViews)? {
+        let needed = Feature::SkippedViews.protocol();
+        return Err(Refused::ProtocolTooLow { what: "the record of a restart", needed });
+    }
+    note_possible_loss(work)?;
     Ok(())
 }

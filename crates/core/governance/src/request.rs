@@ -40,8 +40,7 @@ tagged! {
         6 => CloseExpired,
         /// Replaces all nodes after a disaster: signed [`crate::RecoveryBody`]s. Never in a running network.
         7 => Recover(List<Statement, APPROVALS_MAX>),
-        /// Records a stop of all nodes, and pauses the network if members ask for that. Before protocol 8, it only pauses.
-        /// Only a leader makes this request, in the name of its owner.
+        /// Pauses the network after a stop of all nodes. Only a leader makes this request, in the name of its owner.
         8 => Pause,
         /// Convicts a node. Only nodes make this request and the next three, in the name of their owners.
         9 => Convict(EncodedProof),
@@ -74,6 +73,8 @@ tagged! {
         20 => ReportEncryptionKey(EncryptionKeyReport),
         /// Records a step towards the deletion of old data. Only nodes make this request.
         21 => ReportRetention(RetentionReport),
+        /// Records a stop of all nodes, after which the network needs no [`Self::Pause`]. Only a leader makes this request.
+        22 => RecordRestart,
     }
 }
 

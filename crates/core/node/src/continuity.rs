@@ -150,8 +150,8 @@ impl Continuity {
             return false;
         }
         match cx.governance().restart() {
-            Restart::Vote if !has_only_genesis(cx) => is_idle && self.record(now, cx),
-            _ if self.may_have_lost_entries(cx) => is_idle && self.record(now, cx),
+            Restart::Vote if !has_only_genesis(cx) => is_idle && self.record(now, cx, &Request::Pause),
+            _ if self.may_have_lost_entries(cx) => is_idle && self.record(now, cx, &Request::RecordRestart),
             Restart::Vote | Restart::Automatic => {
                 self.become_continuous(now, cx);
                 false
@@ -179,13 +179,13 @@ impl Continuity {
         }
     }
 
-    /// Proposes the record of the restart, which may pause the network, unless no transaction can be sealed now. Returns whether it has.
-    fn record(&mut self, now: Time, cx: &mut Context) -> bool {
+    /// Proposes the pause or the record of the restart, unless no transaction can be sealed now. Returns whether it has.
+    fn record(&mut self, now: Time, cx: &mut Context, request: &Request) -> bool {
         let Some(consensus) = cx.consensus() else { return false };
         if consensus.transferring_to().is_some() || !cx.may_seal_transactions() {
             return false;
         }
-        let block = seal_record(now, cx);
+        let block = seal_record(now, cx, request);
         self.state = State::Records(Prefix::of(&block.tip));
         cx.propose(block);
         true
@@ -198,16 +198,16 @@ fn has_only_genesis(cx: &Context) -> bool {
     last.mode.has(Feature::FoundingDefaults) && last.tip.seqno == Seqno(1)
 }
 
-fn seal_record(now: Time, cx: &mut Context) -> Position {
+fn seal_record(now: Time, cx: &mut Context, request: &Request) -> Position {
     let request_id = RequestId(cx.random());
     let (parent, seals) = (cx.log().chain.last(), &cx.log().seals);
     let own = Tables::new(&parent.tables).node(cx.id()).expect("governance has read and written the tables");
     let owner = own.and_then(|node| cx.governance().actor(&node.owner));
     let owner = owner.expect("a node that seals transactions is listed, and its owner is an actor");
     let env = governance::env_after(&parent.tip, cx.network_time(now));
-    let outcome = synod_governance::execute(&parent.tables, &env, &governance::caller(owner), &Request::Pause);
+    let outcome = synod_governance::execute(&parent.tables, &env, &governance::caller(owner), request);
     let outcome = outcome.expect("the constitution or the protocol allows the request");
-    let admin = governance::admin_record(request_id, &[Request::Pause.to_bytes().into()], owner, &outcome);
+    let admin = governance::admin_record(request_id, &[request.to_bytes().into()], owner, &outcome);
     let tables = governance::after(&parent.tables, &outcome.writes, &env);
     let moment = cx.log().moment(parent.tip.open_view, env.time);
     let governance = Governance { tables, events: outcome.events, service: None };

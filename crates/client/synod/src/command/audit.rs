@@ -318,6 +318,7 @@ pub const fn request_name(request: &Request) -> &'static str {
         Request::CloseExpired => "close_expired",
         Request::Recover(_) => "recover",
         Request::Pause => "pause",
+        Request::RecordRestart => "record_restart",
         Request::Convict(_) => "convict",
         Request::RotateServiceKey => "rotate_service_key",
         Request::AdvanceLease(_) => "advance_lease",

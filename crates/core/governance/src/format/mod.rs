@@ -233,6 +233,7 @@ mod tests {
             (Request::CloseExpired, "06"),
             (Request::Recover(List::new(vec![statement()]).unwrap()), "0701000000060000007369676e6564"),
             (Request::Pause, "08"),
+            (Request::RecordRestart, "16"),
             (Request::Convict(Blob::new(&b"proof"[..]).unwrap()), "090500000070726f6f66"),
             (Request::RotateServiceKey, "0a"),
             (Request::AdvanceLease(NodeId(3)), "0b0300000000000000"),

@@ -85,7 +85,7 @@ pub fn nothing() -> Bytes {
 pub fn carry_out(state: &State, env: &Env, actor: ActorFacts, request: &ClientRequest) -> Result<Outcome, Reply> {
     let [call] = &request.calls[..] else { return Err(malformed()) };
     let asked = match Request::from_bytes(call) {
-        Ok(Request::Recover(_) | Request::Pause) | Err(_) => return Err(malformed()),
+        Ok(Request::Recover(_) | Request::Pause | Request::RecordRestart) | Err(_) => return Err(malformed()),
         Ok(asked) if asked.is_for_nodes() && request.validity != SessionValidity::OF_NODE => return Err(malformed()),
         Ok(asked) => asked,
     };

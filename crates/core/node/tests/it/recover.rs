@@ -82,7 +82,6 @@ fn a_new_node_continues_a_copy_with_an_uncommitted_end() {
         assert_eq!(cluster.run_until_leader(), rescue);
 
         // The new node is lost too, and another one continues the same copy.
-        cluster.run_for(std::time::Duration::from_secs(1));
         let opened = cluster.status(rescue).view;
         cluster.stop(rescue);
         cluster.recover(rescue, from, approvals).unwrap();

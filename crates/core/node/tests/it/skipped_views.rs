@@ -4,14 +4,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod_governance::protocol::{LATEST, PROTOCOL_7};
-use synod_governance::{Action, SetRestart, Tables};
+use synod_governance::{Action, BeginEpoch, Request, Tables};
 use synod_node::{Query, QueryAnswer, TxStatus};
-use synod_types::{NodeId, TxId};
+use synod_types::{Encode, NodeId, TxId};
 
 use crate::cosigning::founded_under;
 use crate::harness::{Cluster, put};
 use crate::membership::others;
-use crate::organisation::propose;
+use crate::organisation::{body, founder_of, propose};
+
+fn under(protocol: u32, nodes: u64) -> Cluster {
+    Cluster::with_constitution(nodes, |constitution| constitution.protocol = Some(protocol))
+}
 
 fn write(cluster: &mut Cluster, id: u8) -> TxId {
     let leader = cluster.run_until_leader();
@@ -23,7 +27,7 @@ fn write(cluster: &mut Cluster, id: u8) -> TxId {
 /// Opens a proposal, and returns its ID.
 fn open_proposal(cluster: &mut Cluster, id: u8) -> u64 {
     let leader = cluster.run_until_leader();
-    propose(cluster, leader, id, vec![Action::SetRestart(SetRestart { value: None })]);
+    propose(cluster, leader, id, vec![Action::BeginEpoch(BeginEpoch {})]);
     Tables::new(&cluster.tables(leader)).proposals_last().unwrap()
 }
 
@@ -56,8 +60,8 @@ fn check_restores(mut cluster: Cluster) {
 
 #[test]
 fn restored_networks_repeat_no_id() {
-    check_restores(Cluster::new(1));
-    check_restores(Cluster::new(3));
+    check_restores(under(LATEST, 1));
+    check_restores(under(LATEST, 3));
 }
 
 #[test]
@@ -68,6 +72,7 @@ fn restored_cosigners_repeat_no_id() {
 #[test]
 fn all_cosigners_lead_after_a_skip() {
     let mut cluster = Cluster::with_constitution(4, |constitution| {
+        constitution.protocol = Some(LATEST);
         constitution.cosigning = Some(true);
         constitution.turn_seconds = Some(10);
     });
@@ -100,7 +105,7 @@ fn one_wrong_clock_does_not_choose_the_view() {
 
 #[test]
 fn a_network_that_keeps_running_skips_nothing() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = under(LATEST, 3);
     let mut last = write(&mut cluster, 1);
     for (id, survivor) in (2..).zip([1, 2, 3].map(NodeId)) {
         let stopped = others(&cluster, &[survivor]);
@@ -116,10 +121,18 @@ fn a_network_that_keeps_running_skips_nothing() {
 
 #[test]
 fn earlier_protocols_continue_their_views() {
-    let mut cluster = Cluster::with_constitution(3, |constitution| constitution.protocol = Some(PROTOCOL_7));
+    let mut cluster = under(PROTOCOL_7, 3);
     let before = write(&mut cluster, 1);
     cluster.restart_all();
     let after = write(&mut cluster, 2);
     assert_eq!(after.seqno, before.seqno.next());
     assert!(after.view.0 < 100, "{after}");
+}
+
+#[test]
+fn no_client_records_a_restart() {
+    let mut cluster = under(LATEST, 1);
+    let leader = cluster.run_until_leader();
+    let founder = founder_of(&cluster).id();
+    assert_eq!(body(&cluster.govern(leader, founder, 1, Request::RecordRestart.to_bytes().into())).0, 400);
 }

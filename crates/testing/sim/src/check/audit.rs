@@ -213,7 +213,9 @@ impl<'a> Replay<'a> {
         let request = RequestRecord::from_shared(&detail).map_err(|error| differs(error.to_string()))?;
         let call = request.calls.first().map(|call| call.input.clone()).unwrap_or_default();
         let is_of_node = synod_governance::Request::from_bytes(&call).is_ok_and(|request| {
-            request.is_for_nodes() || request == synod_governance::Request::Pause || header.kind == BlockKind::Recovery
+            let is_of_leader =
+                matches!(request, synod_governance::Request::Pause | synod_governance::Request::RecordRestart);
+            request.is_for_nodes() || is_of_leader || header.kind == BlockKind::Recovery
         });
         let governor = self.audit.governor;
         // A member signs its statement, but not the ID of the request, so a liar can choose another one.
