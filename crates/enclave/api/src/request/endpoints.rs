@@ -72,8 +72,8 @@ impl Exchange {
         self.wait_for_application_state().await?;
         let respond = |reply| Ok(Response { reply, txid: Some(service.committed.latest()) });
         let Some(payloads) = service.payloads() else { return respond(PayloadRefusal::PayloadsNotSupported.reply()) };
-        let record =
-            service.committed.worker.inquire(PayloadQuery::Record(actor, id).into(), |answer| read_record(&answer));
+        let query = PayloadQuery::RecordAt(actor, id, service.committed.calendar.now());
+        let record = service.committed.worker.inquire(query.into(), |answer| read_record(&answer));
         let record = record.await.map_err(|failed| unanswered(failed, None))?;
         let record = match record.ok_or(PayloadRefusal::PayloadNotFound).and_then(|record| payloads.held(record)) {
             Ok(held) => held,
