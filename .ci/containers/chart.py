@@ -25,6 +25,7 @@ class Organisation:
         self.home = host.directory(name)
         client, peer = host.free_port(), host.free_port()
         self.values: dict[str, Any] = {"image": OLD_IMAGE, "node": {"clientPort": client, "peerPort": peer}}
+        self.values["backup"] = {"enabled": False}
         if host.assigned_id:
             self.values["userId"] = "assigned"
         ports = [f"--client-port={client}", f"--peer-port={peer}"]
@@ -68,12 +69,13 @@ def lints_and_refuses_unsafe_values() -> None:
         ({"node": {"replicas": 2}}, "replicas"),
         ({"gateway": {"enabled": True, "tokenSecret": "token"}}, "networkSecret"),
         ({"gateway": {"enabled": True, "networkSecret": "network"}}, "gateway.tokenSecret or gateway.users"),
-        ({"backup": {"enabled": True}}, "backup.url or backup.existingClaim"),
+        ({"backup": {}}, "backup.url or backup.existingClaim"),
         ({"backup": {"enabled": True, "url": "s3://key:secret@bank/north"}}, "/backup/url"),
         ({"monitoring": {"enabled": True}}, "/monitoring/secret"),
     ]
     for values, reason in refused:
-        error = refusal("helm", "template", CHART, "--values=-", stdin=json.dumps({"image": OLD_IMAGE, **values}))
+        required = {"image": OLD_IMAGE, "backup": {"url": "s3://bank/north"}}
+        error = refusal("helm", "template", CHART, "--values=-", stdin=json.dumps(required | values))
         assert reason in error, error
     print("the chart passes helm lint, and refuses unsafe values")
 

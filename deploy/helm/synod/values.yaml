@@ -63,7 +63,8 @@ node:
 
 # Runs `synod backup` on a schedule, in the node's pod. See docs/src/operate/backup.md.
 backup:
-  enabled: false
+  # Switch it off only if you back the node up in another way.
+  enabled: true
   # One of the next two is required. A bucket, such as s3://bank/north:
   url: ""
   # Or a claim for a volume:

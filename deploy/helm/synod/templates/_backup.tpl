@@ -11,7 +11,7 @@
 {{- define "synod.backupContainer" -}}
 {{- $backup := .Values.backup }}
 {{- if eq (empty $backup.url) (empty $backup.existingClaim) }}
-{{- fail "a backup needs one target\nhint: set either backup.url or backup.existingClaim" }}
+{{- fail "a backup needs one target\nhint: set either backup.url or backup.existingClaim; if you back the node up in another way, set backup.enabled=false" }}
 {{- end }}
 {{- $listen := $backup.listen | default "0.0.0.0" }}
 {{- $env := append ($backup.extraEnv | default list) (dict "name" "SYNOD_NODES" "value" "/data/network.json") }}
