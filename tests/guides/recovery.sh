@@ -31,8 +31,8 @@ backup_has_message() {
     synod backup copy-2 --node net/node-1 && prints sold synod audit decrypt copy-2 --key eve.key
 }
 eventually backup_has_message
-stop_all
 follow operate/backup 'synod backup /backup' '--node node' '--node net/node-1'
+stop_all
 follow operate/backup 'share backup'
 
 # A torn write that ends in a zero byte looks like tampering, until the operator follows operate/troubleshooting.md.

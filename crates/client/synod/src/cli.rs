@@ -145,15 +145,19 @@ pub enum Command {
     Ledger(LedgerCommand),
     /// Back up a node to a directory or a bucket: its ledger, snapshots, payloads and the constitution.
     ///
-    /// The node may be running. A later backup to the same place adds the new files, and writes the last one again.
+    /// A later backup to the same place adds the new files, and writes the last one again. The command compares the copy with what the
+    /// network has committed, and with the payloads that the node must store.
+    ///
+    /// Exit status 0: the copy is complete, and can recover the network; 3: all was copied, but the network could not confirm that,
+    /// as when it has stopped; 1: something is missing or damaged.
     ///
     /// With --json, for each backup: {"files", "bytes": what was written of the ledger, "last": the last transaction in the copy,
     /// "snapshot": the entry of the newest one or null, "snapshot_bytes", "payloads": {"stored", "copied", "removed"} or null,
-    /// "constitution": whether it was saved, "complete": false if a part is missing}.
+    /// "constitution": whether it was saved, "complete": false if a part is missing or not confirmed, "problems": a sentence for each}.
     ///
     /// With --retention, the copy follows the node's deletions of old blocks. The JSON has "deleted_before": the first kept transaction
     /// or null, "deleted_files", and "deletion_postponed": true if the copy keeps data that the node has deleted.
-    /// "damaged_files" names the snapshots and the files with history that were left out, because their checksums are wrong.
+    /// "damaged_files" names the node's and the copy's files whose checksums are wrong.
     Backup(BackupArgs),
     /// Read the epochs that members granted to an auditor. Needs no running node.
     #[command(subcommand)]

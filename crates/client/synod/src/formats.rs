@@ -101,7 +101,7 @@ fn directories(command: &Command) -> Vec<&Path> {
         Command::Verify(VerifyCommand::Proof(args)) => args.ledger.iter().collect(),
         Command::Recover(RecoverCommand::Plan(args)) => args.ledgers.iter().collect(),
         Command::Recover(RecoverCommand::Approve(args)) => args.ledgers.iter().chain(&args.node).collect(),
-        Command::Recover(RecoverCommand::Finish(args)) => args.ledger.iter().collect(),
+        Command::Recover(RecoverCommand::Finish(args)) => args.ledgers.iter().collect(),
         Command::Backup(args) => {
             let source = args.node.as_deref().or(args.network.as_deref().map(network_dir));
             return source.into_iter().chain([args.dir.as_path()]).collect();

@@ -47,6 +47,7 @@ mod keys;
 mod log;
 mod membership;
 mod node;
+mod payload_records;
 mod peer;
 mod precautions;
 mod probe;
@@ -80,6 +81,7 @@ pub use membership::attestation::{AttestationRefused, check_peer};
 pub use node::Node;
 pub use node::recover::{RecoverError, Recovered};
 pub use node::start::{Config, Start, StartError, Times};
+pub use payload_records::{HeldPayloads, PayloadRecords};
 #[cfg(feature = "adversary")]
 pub use peer::{Acknowledged, ConsensusMessage, PeerMessage, legacy::Cosign};
 pub use probe::{NoProbe, Probe, Stage};

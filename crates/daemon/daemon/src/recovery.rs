@@ -2,22 +2,25 @@
 
 mod first_files;
 mod mark;
+mod payloads;
 pub(crate) mod snapshot_needed;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use synod_enclave::{Continuation, ContinueError, LockedNode};
 use synod_governance::{AddNode, Refused};
-use synod_host::{HostError, SealedKind, follow_archive, is_vacant, write_ledger};
+use synod_host::{HostError, SealedKind, follow_archive, has_vote, is_locked, is_vacant, write_ledger};
 use synod_ledger::{GovernancePublic, SealedBlock};
 use synod_node::{RecoverError, Recovered};
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId};
 
+use self::payloads::PayloadSources;
 use crate::failure::{Failure, Hint, already_exists, unreadable};
 use crate::ledger_files::{LedgerStore, Location};
 use crate::node_dir::NodeDir;
@@ -36,15 +39,19 @@ pub struct Recovery<'a> {
     pub node: &'a AddNode,
     /// The members' statements and shares.
     pub approvals: &'a Approvals,
+    /// Further copies in which to look for the payloads of the node's owner.
+    pub other_copies: &'a [PathBuf],
+    /// Whether to continue although a payload is lost.
+    pub accepts_losses: bool,
 }
 
 impl Recovery<'_> {
     /// Continues `copy`, which is a directory or the URL of a bucket, in the directory of the new node.
     ///
     /// # Errors
-    /// If the node is not the approved one, the approvals do not suffice, or a ledger is unusable.
+    /// If the node is not the approved one, the approvals do not suffice, a ledger is unusable, or a payload would be lost.
     pub fn continue_copy(self, copy: &Path, dir: &NodeDir) -> Result<Continued, Failure> {
-        let Self { network, node, approvals } = self;
+        let Self { network, node, approvals, other_copies, accepts_losses } = self;
         let ledger = dir.config().hint(NEW_NODE)?.directory;
         let platform = Arc::new(platform::of_node(dir)?);
         let own = SlotKey::read_current(dir, &platform)?;
@@ -64,14 +71,18 @@ impl Recovery<'_> {
         let locked = locked.hint("synod ledger verify checks the copy")?;
         let history = store.sealed(SealedKind::History).map_err(unreadable(copy))?;
         let continuation = approvals.continue_ledger(&locked, &stored, &history).map_err(snapshot_needed::explain)?;
+        let others = other_copies.iter().map(|other| LedgerStore::open(other)).collect::<Result<Vec<_>, _>>()?;
+        let payloads = PayloadSources::find(&continuation.payloads, [&store].into_iter().chain(&others));
+        let payloads = payloads.hint("make the payloads of all copies readable")?;
+        if !accepts_losses {
+            payloads.check_none_is_lost(&continuation.payloads)?;
+        }
 
         dir.set_network(network)?;
         // Beside the ledger, because a rename cannot cross file systems.
         let draft = ledger.with_added_extension("draft");
-        if let Some(Location { directory, archive: Some(archive), .. }) = store.location() {
-            follow_archive(directory, archive).hint("use a writable copy of the ledger")?;
-        }
-        let continued = Continued::of(&continuation);
+        let source = writable_node_ledger(&store)?;
+        let continued = Continued { missing_payloads: payloads.missing.clone(), ..Continued::of(&continuation) };
         let Continuation { recovered: Recovered { records: new, vote }, snapshot, .. } = continuation;
         // The links to an archive may have changed.
         let stored = store.stored()?;
@@ -84,11 +95,9 @@ impl Recovery<'_> {
             copied.take_while(is_kept).chain(new.into_iter().map(Ok))
         };
         let chunks = store.chunks()?;
-        let begin = |draft: &Path| first_files::take(&store, &chunks, snapshot, draft);
-        let mut source = store.location().map(|location| location.directory.as_path());
+        let begin = |draft: &Path| first_files::take(&store, &chunks, snapshot, &payloads.found, draft);
         let mut locked_copy = None;
-        if source.is_some() && store.listing().map_err(unreadable(copy))?.is_some() {
-            source = None;
+        if source.is_none() && store.location().is_some() {
             locked_copy = Some(mark::LockedDirectory::claim(store.folder(), key_id)?);
         }
         let claim = mark::Claim::take(store.folder(), key_id, &ledger)?;
@@ -107,6 +116,25 @@ impl Recovery<'_> {
         }
         Ok(continued)
     }
+}
+
+/// The directory of `store`, if a node has run there and could do so again. The host then locks and quarantines it. Any other copy is only read.
+fn writable_node_ledger(store: &LedgerStore) -> Result<Option<&Path>, Failure> {
+    let Some(Location { directory, archive, .. }) = store.location() else { return Ok(None) };
+    if is_locked(directory) {
+        return Err(Failure::new(
+            format!("a node uses {}", directory.display()),
+            "use a copy that no node uses; stop that node for good",
+        ));
+    }
+    let is_writable = || File::options().append(true).create(true).open(directory.join("lock")).is_ok();
+    if !has_vote(directory) || store.listing().map_err(unreadable(directory))?.is_some() || !is_writable() {
+        return Ok(None);
+    }
+    if let Some(archive) = archive {
+        follow_archive(directory, archive).hint("make the ledger's directory writable, or all of it read-only")?;
+    }
+    Ok(Some(directory))
 }
 
 /// The index in [`Approvals::statements`] of the statement that has caused this failure of [`Recovery::continue_copy`].
@@ -142,6 +170,9 @@ pub struct Continued {
     /// The newer snapshots that the node cannot use.
     #[serde(default)]
     pub unusable_snapshots: Vec<UnusableSnapshot>,
+    /// The payloads of the node's owner that no copy has. A node in a VM does not report them.
+    #[serde(default)]
+    pub missing_payloads: BTreeSet<u64>,
 }
 
 /// A snapshot that a recovery has passed over. Programs rely on the field names.
@@ -154,7 +185,7 @@ pub struct UnusableSnapshot {
 }
 
 impl Continued {
-    pub(crate) fn of(Continuation { recovered, snapshot, unusable }: &Continuation) -> Self {
+    pub(crate) fn of(Continuation { recovered, snapshot, unusable, .. }: &Continuation) -> Self {
         let block = recovered.records.iter().find_map(|record| SealedBlock::from_bytes(&record.payload).ok());
         let block = block.expect("a recovery adds a block");
         let public = GovernancePublic::from_bytes(&block.public).expect("it was sealed just now");
@@ -167,6 +198,7 @@ impl Continued {
                 .iter()
                 .map(|(index, reason)| UnusableSnapshot { entry: index.0, reason: reason.clone() })
                 .collect(),
+            missing_payloads: BTreeSet::new(),
         }
     }
 }

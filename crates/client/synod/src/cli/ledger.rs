@@ -13,11 +13,10 @@ use super::ReplayArgs;
 pub enum LedgerCommand {
     /// Verify every byte of the ledger: framing, chain, roots, signatures. Exit status 1, with the position, if one is wrong.
     ///
-    /// Only nodes can decrypt snapshots and history. Without --continue, the command compares them with their checksums, and
-    /// warns of damaged ones. With --json, "damaged_files" names them.
+    /// It also fails if a backup lacks a file or the end of its ledger, or if a snapshot, a file with history or a payload differs
+    /// from its checksum. With --continue, it does not read those files. With --json, "missing_files" and "damaged_files" name them.
     ///
-    /// An incomplete last write is no error, because a crash leaves one. So does a truncated copy: check the last signed and
-    /// the last known committed transaction, which the command prints.
+    /// An incomplete last write of a node is no error, because a crash leaves one.
     ///
     /// If old blocks were deleted after a retention period, a later block must allow that. With --json, "deleted_before" is
     /// then the first kept transaction.
@@ -95,7 +94,7 @@ pub struct BackupArgs {
     #[arg(long)]
     pub ledger_only: bool,
     /// Delete from the copy what the node has deleted, if it is at least this old, such as 3650days. Without this, the copy keeps all.
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = period)]
     pub retention: Option<Duration>,
     /// Do not save the constitution, whose content is not encrypted.
     #[arg(long)]
@@ -106,12 +105,20 @@ pub struct BackupArgs {
     /// Serve metrics for Prometheus at http://ADDRESS/metrics, without authentication.
     #[arg(long, value_name = "ADDRESS", requires = "every")]
     pub metrics: Option<SocketAddr>,
-    /// The network file, with which the command asks for the constitution [default: network.json beside the node's directory].
+    /// The network file, with which the command asks what the copy must have [default: network.json beside the node's directory].
     #[arg(long = "nodes", env = "SYNOD_NODES", value_name = "FILE")]
     pub network: Option<PathBuf>,
-    /// Ask for the constitution as PATH.crt with the key PATH.key [default: the network file's identity].
+    /// Ask as PATH.crt with the key PATH.key, which must belong to the node's owner [default: the network file's identity].
     #[arg(long, env = "SYNOD_IDENTITY", value_name = "PATH")]
     pub identity: Option<PathBuf>,
+}
+
+/// Refuses the unit `m`: a user who means months would let the copy delete records after minutes.
+fn period(text: &str) -> Result<Duration, String> {
+    if text.split(|character: char| !character.is_alphabetic()).any(|unit| unit == "m") {
+        return Err("the unit m is ambiguous; write days, months or minutes, such as 30days".into());
+    }
+    humantime::parse_duration(text).map_err(|error| error.to_string())
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
@@ -130,4 +137,16 @@ pub struct LedgerArgs {
     /// Continue after the part that an earlier call has verified, and note the new end in this file. The first call creates it.
     #[arg(long = "continue", value_name = "FILE")]
     pub verified: Option<PathBuf>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_period_needs_an_unambiguous_unit() {
+        for (text, seconds) in [("1m", None), ("1year 6m", None), ("1min", Some(60)), ("30days", Some(2_592_000))] {
+            assert_eq!(period(text).ok(), seconds.map(Duration::from_secs), "{text}");
+        }
+    }
 }

@@ -109,6 +109,9 @@ pub struct RecoverPlanArgs {
     /// Each action needs the approvals of its own voting policy. `synod image proposal --firmware` prints such a file.
     #[arg(long, value_name = "FILE")]
     pub changes: Option<PathBuf>,
+    /// Plan although a copy has missing or damaged files. The command then reads only a sample of a large copy.
+    #[arg(long)]
+    pub accept_losses: bool,
     /// The new file for the plan.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
@@ -172,8 +175,13 @@ pub struct RecoverFinishArgs {
     /// The file from `synod recover plan`.
     pub plan: PathBuf,
     /// The copy of the ledger that the plan names. Not for a node in a VM that has this ledger on its disk.
-    #[arg(long, value_name = "DIR")]
-    pub ledger: Option<PathBuf>,
+    ///
+    /// Repeat the option for further copies. The newest is continued, and the node gets its owner's payloads from all of them.
+    #[arg(long = "ledger", value_name = "DIR")]
+    pub ledgers: Vec<PathBuf>,
+    /// Continue although no copy has a payload that only the node's owner holds.
+    #[arg(long)]
+    pub accept_losses: bool,
     /// The directory of the new node.
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,

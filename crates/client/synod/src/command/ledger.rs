@@ -15,8 +15,9 @@ use synod_types::{Digest, LogIndex};
 use synod_worker::AdapterKit;
 
 use super::audit::{self, Governance};
+use super::backup::{Extent, FileFaults, NO_SNAPSHOT};
+use super::deleted;
 use super::outline::Outline;
-use super::{deleted, trailers};
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
 use crate::failure::{Failure, Hint, cannot_read, unreadable};
 use crate::output;
@@ -59,12 +60,21 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     }
     let mut report = report.map_err(|failure| wrong(&failure))?;
     deleted::complete_report(&mut report, &store);
-    let mut facts = as_json(&report);
     // A continued verification must stay quick.
-    if args.verified.is_none() {
-        facts["damaged_files"] = warn_of_damaged_files(&store, report.deleted_before.is_some()).into();
-    }
+    let extent = if args.verified.is_some() { Extent::Names } else { Extent::All };
+    let faults = FileFaults::find(&store, report.last_signed, extent)?;
+    let problems = faults.describe(&args.dir);
+    let mut facts = as_json(&report);
+    facts["ok"] = problems.is_empty().into();
+    facts["missing_files"] = json!(faults.missing);
+    facts["damaged_files"] = json!(faults.damaged);
     output::json_or_text(json, &facts, || as_text(&report))?;
+    if !problems.is_empty() {
+        return Err(Failure::new(problems.join("; "), REPLACE_FILES));
+    }
+    if faults.lacks_snapshot {
+        eprintln!("this copy of only the ledger {NO_SNAPSHOT}; it suffices for an auditor");
+    }
     if report.recoveries > 0 {
         eprintln!(
             "a new node continued this ledger {}: only synod ledger audit checks that members approved it",
@@ -83,27 +93,7 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the names of the damaged snapshots and files with history; `None` if one is unreadable. The ledger is valid in any case.
-fn warn_of_damaged_files(store: &LedgerStore, has_deleted_part: bool) -> Option<Vec<String>> {
-    let damaged = trailers::damaged_files(store, has_deleted_part)
-        .inspect_err(|error| eprintln!("warning: cannot check the snapshots and the history: {error}"))
-        .ok()?;
-    for name in &damaged {
-        eprintln!("warning: {name} is damaged, and a recovery from this copy may need it");
-    }
-    if !damaged.is_empty() {
-        eprintln!(
-            "hint: in a backup, remove the file and back up again; on a node, check the disk, and see whether its peers have intact files"
-        );
-    }
-    if has_deleted_part && trailers::has_intact_snapshot(store, &damaged).is_ok_and(|has_one| !has_one) {
-        eprintln!(
-            "warning: this copy has neither the oldest blocks nor an intact snapshot, so it cannot recover the network"
-        );
-        eprintln!("hint: an auditor needs no snapshot; for a recovery, back a node up again without --ledger-only");
-    }
-    Some(damaged)
-}
+const REPLACE_FILES: &str = "in a backup, remove each damaged file, and back up again; on a node, check the disk, and see whether its peers have intact files";
 
 /// Prints all entries in order, with governance events where the administrative part opens.
 fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {

@@ -6,10 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use synod_daemon::ledger_files::{ChunkFile, LedgerStore, shared_snapshots};
+use synod_daemon::ledger_files::{ChunkFile, LedgerStore};
 use synod_governance::Tables;
 use synod_governance::protocol::Feature;
-use synod_host::SealedKind;
 use synod_ledger::{BlockHeader, BlockKind, SealedBlock, TornTail, Verifier};
 use synod_node::{KeyRecords, RecoveryRecord};
 use synod_types::boundary::LogRecord;
@@ -18,7 +17,7 @@ use synod_types::{Decode, Digest, Epoch, LogIndex, Seqno, Time, TxId, View};
 
 use super::deleted::first_kept_seqno;
 use super::ledger::{walk_with, wrong};
-use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
+use crate::failure::{Failure, Hint, SAME_VERSION};
 
 /// A verified copy of a ledger.
 pub struct LedgerCopy {
@@ -173,22 +172,6 @@ impl LedgerCopy {
     /// Whether this copy has deleted all that `other` knows as committed. The two then have no block to compare.
     fn has_deleted_all_of(&self, other: &Self) -> bool {
         self.deleted_before.is_some_and(|first_kept| other.committed < first_kept)
-    }
-
-    /// Warns if a recovery from this copy needs a snapshot that it lacks.
-    ///
-    /// # Errors
-    /// If the copy is unreadable.
-    pub fn warn_of_missing_snapshot(&self) -> Result<(), Failure> {
-        let store = LedgerStore::open(&self.dir)?;
-        let Some(end) = store.deleted_end()? else { return Ok(()) };
-        let snapshots = store.sealed(SealedKind::Snapshot).and_then(shared_snapshots).map_err(unreadable(&self.dir))?;
-        if snapshots.iter().all(|index| *index < end) {
-            let dir = self.dir.display();
-            eprintln!("warning: {dir} has neither its oldest blocks nor a snapshot, so no node can continue it");
-            eprintln!("hint: synod recover finish needs a copy with the same end that was made without --ledger-only");
-        }
-        Ok(())
     }
 
     /// Tells the user if only the outline of the older part was verified.

@@ -6,6 +6,8 @@
 //! finish    a majority of both ──▶ the ledger of the new node
 //! ```
 
+mod copies;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -157,8 +159,7 @@ impl Plan {
         eprintln!("owner      {owner}{}", node.owner);
         eprintln!("key        {}", sha256(&[&node.public_key]));
         eprint!("{}", recovery_rules::describe_changes(&self.rules_before_changes(known)?, &self.body));
-        warn_of_share_key(node, &self.record, known);
-        Ok(())
+        check_share_key(node, &self.record, known)
     }
 
     /// Shows what the new node runs, and refuses one that the members' rules do not allow: it would get the network's keys. `known`
@@ -194,8 +195,8 @@ impl Plan {
 
 fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     let node = read_node(&args.node)?;
-    let (newest, others) = LedgerCopy::newest(&args.ledgers)?;
-    newest.warn_of_missing_snapshot()?;
+    let (newest, others) = copies::choose(&args.ledgers)?;
+    copies::check(&newest, &others, args.accept_losses)?;
     let record = newest.recovery()?;
     let has_operator_key = node.operator_key().is_some();
     let rules = public_rules(&record, &node)?;
@@ -213,15 +214,16 @@ fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     if has_operator_key && node.operator_key().is_none() {
         eprintln!("warning: this recovery cannot register the node's operator key; set_operator_key does that later");
     }
-    warn_of_share_key(&node, &record, &Constitution::named(node.name.clone()));
+    check_share_key(&node, &record, &Constitution::named(node.name.clone()))?;
     let body =
         RecoveryBody { last: newest.last.seqno.0, root: newest.root(), node, changes: changes.unwrap_or_default() };
     // Software evidence needs the certificates of the organisations, which are not public.
     let is_checkable = matches!(rules.appraise(&Action::AddNode(body.node.clone()), now()), Some(Ok(_)));
     if is_checkable && !recovery_rules::admit(&rules, &body) {
-        eprintln!(
-            "warning: the rules seem not to allow this node; synod recover approve shows why, and --changes can change them"
-        );
+        return Err(Failure::new(
+            "the members' rules do not allow this node",
+            "create the node again with a build and on a platform that they allow; if no such machine exists any more, add --changes",
+        ));
     }
     let file = PlanFile { network: newest.network.to_hex(), to_sign: blob(&body)?, recovery_record: blob(&record)? };
     let text = serde_json::to_string_pretty(&file).expect("a plan has a JSON form");
@@ -253,23 +255,22 @@ fn public_rules(record: &RecoveryRecord, node: &AddNode) -> Result<Constitution,
     Constitution::named(node.name.clone()).with_node_rules(Tables::new(&tables)).hint(SAME_VERSION)
 }
 
-/// Announces a likely refusal of `finish`. Only that step can read the tables that decide it.
-fn warn_of_share_key(node: &AddNode, record: &RecoveryRecord, known: &Constitution) {
+/// Refuses a node that `finish` would refuse. Only that step can read all tables that decide it, so a doubt must not stop a recovery.
+fn check_share_key(node: &AddNode, record: &RecoveryRecord, known: &Constitution) -> Result<(), Failure> {
     let evidence = node.evidence.as_ref().and_then(|signed| Evidence::from_bytes(Admission::unverified(signed)).ok());
     if evidence.is_none_or(|evidence| evidence.tee().seals_keys()) {
-        return;
+        return Ok(());
     }
     let owner = known.resolve_actor(&node.owner);
-    let is_listed = || known.name_of(&owner).map(|_| known.share_keys.contains_key(&owner));
-    let finding = match record.has_share_key(owner).or_else(is_listed) {
-        Some(true) => return,
-        Some(false) => "it has none",
-        None => "the ledger's public part does not show whether it has one",
-    };
-    eprintln!(
-        "warning: the new node cannot seal keys, so synod recover finish needs its owner to have a share key; {finding}"
-    );
-    eprintln!("hint: use a node whose owner has registered a share key, or a platform that seals keys");
+    let need = "the new node cannot seal keys, so synod recover finish needs its owner to have a share key";
+    let hint = "use a node whose owner has registered a share key, or a platform that seals keys";
+    match record.has_share_key(owner) {
+        Some(true) => {}
+        Some(false) => return Err(Failure::new(format!("{need}; it has none"), hint)),
+        None if known.share_keys.contains_key(&owner) => {}
+        None => eprintln!("warning: {need}; the ledger's public part does not show whether it has one\nhint: {hint}"),
+    }
+    Ok(())
 }
 
 fn blob<const MAX: usize>(item: &impl Encode) -> Result<Blob<MAX>, Failure> {
@@ -440,14 +441,30 @@ pub fn own_key(share_key: Option<&str>, node: Option<&Path>) -> Result<Option<Sh
 fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
     let plan = Plan::load(&args.plan)?;
     let (approvals, signed_files) = read_approvals(&args.approvals, &plan.body)?;
+    let ledgers = match &args.ledgers[..] {
+        [_, _, ..] => {
+            let (newest, others) = copies::choose(&args.ledgers)?;
+            [newest].into_iter().chain(others).map(|copy| copy.dir).collect()
+        }
+        _ => args.ledgers.clone(),
+    };
     if let Some(address) = &args.vm {
         show_numbers(&signed_files);
         check_share_count(&plan, &approvals)?;
-        let continued = continue_in_vm(address, args, &approvals)?;
+        let continued = continue_in_vm(address, args, &ledgers, &approvals)?;
         return report(&continued, "the node starts by itself", json);
     }
-    match (&args.ledger, NodeDir::new(&args.dir).creates_keys_at_start()) {
-        (Some(copy), false) => continue_copy(&plan, &approvals, &signed_files, copy, &args.dir, json),
+    match (ledgers.split_first(), NodeDir::new(&args.dir).creates_keys_at_start()) {
+        (Some((copy, other_copies)), false) => {
+            let recovery = Recovery {
+                network: plan.network,
+                node: &plan.body.node,
+                approvals: &approvals,
+                other_copies,
+                accepts_losses: args.accept_losses,
+            };
+            continue_copy(recovery, &signed_files, copy, &args.dir, json)
+        }
         (None, true) => {
             show_numbers(&signed_files);
             pass_to_machine(&plan, &approvals, &args.dir, json)
@@ -464,23 +481,32 @@ fn show_numbers(signed_files: &[&Path]) {
     }
 }
 
-/// Sends the approvals to a waiting node, after the copy if there is one. The node checks both.
-fn continue_in_vm(address: &str, args: &RecoverFinishArgs, approvals: &Approvals) -> Result<Continued, Failure> {
-    let copy = args.ledger.as_deref().map(LedgerStore::open).transpose()?;
-    let chunks = copy.as_ref().map(LedgerStore::chunks).transpose()?.unwrap_or_default();
+/// Sends the approvals to a waiting node, after the first of the `ledgers` and the payloads of all. The node checks both.
+fn continue_in_vm(
+    address: &str,
+    args: &RecoverFinishArgs,
+    ledgers: &[PathBuf],
+    approvals: &Approvals,
+) -> Result<Continued, Failure> {
+    let copies = ledgers.iter().map(|ledger| LedgerStore::open(ledger)).collect::<Result<Vec<_>, _>>()?;
+    let chunks = copies.first().map(LedgerStore::chunks).transpose()?.unwrap_or_default();
     let node = wait_for(WaitingNode::connect_as_operator(address, &args.dir))?;
-    if let Some(copy) = &copy {
+    if let Some(copy) = copies.first() {
         let deleted_end = ChunkFile::deleted_end(&chunks);
         if let Some(end) = deleted_end {
             node.send_outline(copy, end)?;
         }
         node.send_ledger(&chunks)?;
-        node.send_payloads(copy).map_err(|failure| {
+        let has_payloads = node.send_payloads(&copies).map_err(|failure| {
             Failure::new(
                 format!("cannot send the payloads: {}", failure.message()),
                 "correct that, and run the command again",
             )
         })?;
+        if !has_payloads && !args.accept_losses {
+            let hint = "start the node with this release, or continue without them with --accept-losses";
+            return Err(Failure::new("the node's release accepts no payloads", hint));
+        }
         node.send_snapshots(copy).map_err(|failure| {
             // With the whole ledger, the recovery may take weeks. So the operator chooses.
             let hint = match deleted_end {
@@ -518,7 +544,7 @@ fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -
     }
     if json {
         output::json(
-            &json!({"slot": null, "transaction": null, "service_digest": null, "snapshot": null, "unusable_snapshots": []}),
+            &json!({"slot": null, "transaction": null, "service_digest": null, "snapshot": null, "unusable_snapshots": [], "missing_payloads": []}),
         )
     } else {
         Ok(())
@@ -527,14 +553,12 @@ fn pass_to_machine(plan: &Plan, approvals: &Approvals, dir: &Path, json: bool) -
 
 /// Continues `copy` in the directory of the new node.
 fn continue_copy(
-    plan: &Plan,
-    approvals: &Approvals,
+    recovery: Recovery<'_>,
     signed_files: &[&Path],
     copy: &Path,
     dir: &Path,
     json: bool,
 ) -> Result<(), Failure> {
-    let recovery = Recovery { network: plan.network, node: &plan.body.node, approvals };
     let continued = recovery.continue_copy(copy, &NodeDir::new(dir)).map_err(|failure| {
         match refused_statement(&failure).and_then(|index| signed_files.get(index)) {
             Some(file) => Failure::new(format!("{}: {}", file.display(), failure.message()), failure.hint()),
@@ -548,7 +572,14 @@ fn report(continued: &Continued, start: &str, json: bool) -> Result<(), Failure>
     if json {
         return output::json(continued);
     }
-    let Continued { slot: NodeId(slot), transaction, service_digest, snapshot, unusable_snapshots } = continued;
+    let Continued { slot: NodeId(slot), transaction, service_digest, snapshot, unusable_snapshots, missing_payloads } =
+        continued;
+    if let Some(first) = missing_payloads.first() {
+        let count = missing_payloads.len();
+        eprintln!(
+            "no copy has {count} payload(s) of the node's owner, such as {first}; it fetches those that other holders' nodes have"
+        );
+    }
     for UnusableSnapshot { entry, reason } in unusable_snapshots {
         eprintln!("warning: the node cannot use the snapshot of entry {entry}: {reason}");
     }

@@ -87,39 +87,47 @@ impl WaitingNode {
         if snapshots.map_err(unreadable(copy.folder().place()))?.is_empty() {
             return Ok(());
         }
-        self.send_files(copy, &SealedKind::ALL, "snapshots and history").map(drop)
-    }
-
-    /// Sends the payloads of the ledger's `copy`.
-    ///
-    /// # Errors
-    /// As [`Self::send_ledger`].
-    pub fn send_payloads(&self, copy: &LedgerStore) -> Result<(), Failure> {
-        if !self.send_files(copy, &[SealedKind::Payloads], "payloads")? {
-            eprintln!("warning: the node's release accepts no payloads, so it continues without those in the copy");
-            eprintln!(
-                "hint: keep the copy; a node outside a VM can get them later, and passes them on to the other holders"
-            );
+        for kind in SealedKind::ALL {
+            if !self.send_files(copy, kind, &mut BTreeSet::new(), "snapshots and history")? {
+                break;
+            }
         }
         Ok(())
     }
 
-    /// Returns false if the node's release does not accept these `kinds`.
-    fn send_files(&self, copy: &LedgerStore, kinds: &[SealedKind], what: &str) -> Result<bool, Failure> {
+    /// Sends each payload from the first of the `copies` that has it. Returns false if the node's release accepts none.
+    ///
+    /// # Errors
+    /// As [`Self::send_ledger`].
+    pub fn send_payloads(&self, copies: &[LedgerStore]) -> Result<bool, Failure> {
+        let mut sent = BTreeSet::new();
+        for copy in copies {
+            if !self.send_files(copy, SealedKind::Payloads, &mut sent, "payloads")? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Sends the files of a `kind` whose numbers are not among those `sent`, and adds these. Returns false if the node's release does not accept them.
+    fn send_files(
+        &self,
+        copy: &LedgerStore,
+        kind: SealedKind,
+        sent: &mut BTreeSet<u64>,
+        what: &str,
+    ) -> Result<bool, Failure> {
         let place = copy.folder().place();
         let spinner = output::spinner(format!("sending the {what}"));
-        let mut sent = 0;
+        let mut bytes_sent = 0;
         let mut progress = |size| {
-            sent += size;
-            spinner.set_message(format!("sent {} MiB of {what}", sent >> 20));
+            bytes_sent += size;
+            spinner.set_message(format!("sent {} MiB of {what}", bytes_sent >> 20));
         };
-        for &kind in kinds {
-            let files = copy.sealed(kind).map_err(unreadable(place))?;
-            for number in files.list().map_err(unreadable(place))?.danger_unchecked("the node authenticates each file")
-            {
-                if !self.send_file(place, &*files, (kind, number), &mut progress)? {
-                    return Ok(false);
-                }
+        let files = copy.sealed(kind).map_err(unreadable(place))?;
+        for number in files.list().map_err(unreadable(place))?.danger_unchecked("the node authenticates each file") {
+            if sent.insert(number) && !self.send_file(place, &*files, (kind, number), &mut progress)? {
+                return Ok(false);
             }
         }
         Ok(true)

@@ -405,6 +405,21 @@ impl Start {
         self.node.poll_action()
     }
 
+    /// Passes the writes of the blocks that have committed since the last call to `read`, and drops all other actions. For a start without a worker.
+    pub fn drain_writes(&mut self, mut read: impl FnMut(&Apply)) {
+        while let Some(action) = self.poll_action() {
+            if let Action::Worker(ToWorker::Apply(writes)) = action {
+                read(&writes);
+            }
+        }
+    }
+
+    /// The writes of the blocks that are not known to be committed, in order.
+    pub fn uncommitted_writes(&self) -> impl Iterator<Item = &Apply> {
+        let blocks = self.node.cx.log().chain.uncommitted().filter(|position| position.record.count > 0);
+        blocks.map(|position| &position.readable().apply)
+    }
+
     /// The governance tables after the genesis block.
     pub const fn governance_tables(&self) -> &GovernanceTables {
         self.node.governance_tables()

@@ -1,7 +1,8 @@
-//! The files that a recovered node takes over from a copy: the payloads, a snapshot with its history, and the chunk files before it.
+//! The files that a recovered node takes over from the copies: its owner's payloads, a snapshot with its history, and the chunk files before it.
 //!
 //! A file on the same file system becomes a hard link, which takes neither time nor space.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
@@ -14,11 +15,13 @@ use synod_types::chunk::{FILE_HEADER_SIZE, Scan};
 use crate::ledger_files::versions::end_of;
 use crate::ledger_files::{ChunkFile, LedgerStore};
 
-/// Puts these files of `store`, which has these `chunks`, into the empty directory `draft`, and syncs them.
+/// Puts these files of `store`, which has these `chunks`, into the empty directory `draft`, and syncs them. Each of the `payloads`
+/// comes from the copy beside it.
 pub(super) fn take(
     store: &LedgerStore,
     chunks: &[ChunkFile],
     snapshot: Option<LogIndex>,
+    payloads: &[(&LedgerStore, BTreeSet<u64>)],
     draft: &Path,
 ) -> io::Result<()> {
     if let Some(snapshot) = snapshot {
@@ -34,11 +37,13 @@ pub(super) fn take(
             None => take_chunks(before, draft)?,
         }
     }
-    let payloads = draft.join(PAYLOADS_FOLDER);
-    fs::create_dir(&payloads)?;
-    match take_sealed(store, SealedKind::Payloads, |_| true, draft)? {
-        0 => fs::remove_dir(payloads)?,
-        _ => File::open(payloads)?.sync_all()?,
+    let folder = draft.join(PAYLOADS_FOLDER);
+    for (copy, ids) in payloads.iter().filter(|(_, ids)| !ids.is_empty()) {
+        fs::create_dir_all(&folder)?;
+        if take_sealed(copy, SealedKind::Payloads, |id| ids.contains(&id), draft)? < ids.len() {
+            return Err(io::Error::other("a copy no longer has all its payloads"));
+        }
+        File::open(&folder)?.sync_all()?;
     }
     File::open(draft)?.sync_all()
 }
@@ -119,7 +124,8 @@ fn take_chunks(chunks: &[ChunkFile], draft: &Path) -> io::Result<()> {
         File::open(&target)?.sync_all()?;
         if let Some(path) = chunk.local_path() {
             // An index is only a cache.
-            let _ = fs::copy(path.with_extension("index"), target.with_extension("index"));
+            let index = fs::read(path.with_extension("index"));
+            let _ = index.and_then(|index| fs::write(target.with_extension("index"), index));
         }
     }
     Ok(())
@@ -140,6 +146,10 @@ fn check_download(bytes: bytes::Bytes, next_index: LogIndex) -> io::Result<()> {
 
 /// Returns whether the link was created. That fails across file systems.
 fn link(from: &Path, to: &Path) -> bool {
+    // A link shares the permissions, and the node may have to repair its file.
+    if fs::metadata(from).is_ok_and(|metadata| metadata.permissions().readonly()) {
+        return false;
+    }
     // A file in an archive directory is a symbolic link.
     from.canonicalize().and_then(|from| fs::hard_link(from, to)).is_ok()
 }
@@ -195,7 +205,7 @@ mod tests {
             let node = tempfile::tempdir().unwrap();
             let ledger = node.path().join("ledger");
             let draft = node.path().join("draft");
-            let begin = |draft: &Path| take(&store, &store.chunks().unwrap(), Some(LogIndex(snapshot)), draft);
+            let begin = |draft: &Path| take(&store, &store.chunks().unwrap(), Some(LogIndex(snapshot)), &[], draft);
             let records = |from| (stored.records)(from).map(|record| Ok(record?.danger_unchecked("a test")));
             write_ledger(Some(copy.path()), (&draft, &ledger), Digest::default(), begin, records, "vote".into())
                 .unwrap();

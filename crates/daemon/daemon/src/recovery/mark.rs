@@ -1,4 +1,4 @@
-//! Marks a backup in a bucket as continued, because two new nodes would fork the ledger. A directory gets the same file from the host.
+//! Marks a backup as continued, because two new nodes would fork the ledger. The ledger of a node gets the same file from the host.
 //!
 //! Before a recovery writes the new ledger, it stores the *claim* `recoveries/<ID of the new node's key>`, and then looks for other
 //! claims. So of two recoveries, at least one sees the other. Afterwards, it replaces its claim with the mark. A killed recovery leaves
@@ -25,10 +25,12 @@ pub(super) fn check(folder: &Folder) -> Result<(), Failure> {
     }
 }
 
-/// A backup in a directory that the host cannot open, such as during a deletion. So the host neither locks nor marks it.
+/// A backup in a directory, or a ledger that is read-only. A mark that cannot be written is no error: it must be usable in a disaster.
 pub(super) struct LockedDirectory<'f> {
     folder: &'f Folder,
     lock: File,
+    /// Whether the claim was written.
+    is_claimed: bool,
 }
 
 impl<'f> LockedDirectory<'f> {
@@ -47,33 +49,30 @@ impl<'f> LockedDirectory<'f> {
             Ok(text) if text != claim.as_bytes() => return Err(already_continued(&path, &text)),
             _ => {}
         }
-        let locked = Self { folder, lock };
-        locked.write("claimed", &claim);
+        let mut locked = Self { folder, lock, is_claimed: false };
+        locked.is_claimed = locked.write(&claim).is_ok();
         Ok(locked)
     }
 
     /// Replaces the claim with the mark.
     pub fn complete(self, new_ledger: &Path) {
-        self.write("continued", &mark_text(new_ledger));
+        if let Err(error) = self.write(&mark_text(new_ledger)) {
+            warn_unmarked(self.folder, "continued", &error);
+        }
     }
 
-    fn write(&self, state: &str, text: &str) {
-        let write = || {
-            let mut file = File::create(self.folder.place().join(NAME))?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            self.lock.sync_all()
-        };
-        if let Err(error) = write() {
-            warn_unmarked(self.folder, state, &error);
-        }
+    fn write(&self, text: &str) -> io::Result<()> {
+        let mut file = File::create(self.folder.place().join(NAME))?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        self.lock.sync_all()
     }
 
     /// Removes the claim.
     pub fn release(self) {
         let path = self.folder.place().join(NAME);
         if let Err(error) = fs::remove_file(&path)
-            && error.kind() != ErrorKind::NotFound
+            && self.is_claimed
         {
             eprintln!("warning: cannot remove {}: {error}", path.display());
         }
@@ -83,7 +82,7 @@ impl<'f> LockedDirectory<'f> {
 fn already_continued(mark: &Path, text: &[u8]) -> Failure {
     Failure::new(
         format!("{} says: {}", mark.display(), String::from_utf8_lossy(text).trim()),
-        "use the latest backup of the new node. Remove that object only if the new node has no backup, or has written this one",
+        "use the latest backup of the new node. Remove that mark only if the new node has no backup, or has written this one",
     )
 }
 

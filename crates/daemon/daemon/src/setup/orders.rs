@@ -290,6 +290,11 @@ impl<'a> Orders<'a> {
             let hint = "the plan must name the ledger of this node, and its key since its last start; if it does";
             Failure::new(failure.message(), format!("{hint}: {}", failure.hint()))
         })?;
+        // The operator has sent the payloads of all its copies, because only the keys show which of them its owner holds.
+        if let Some(uploaded) = &self.payloads {
+            let ids = uploaded.list().hint(DISK_SPACE)?.danger_unchecked("they only select files to remove");
+            ids.into_iter().filter(|id| !continuation.payloads.contains_key(id)).for_each(|id| uploaded.remove(id));
+        }
         let continued = Continued::of(&continuation);
         approvals::append(continuation, host).map_err(Failed::Disk)?;
         self.has_upload = false;

@@ -12,11 +12,14 @@ use synod_governance::Statement;
 use synod_governance::bounded::List;
 use synod_governance::limits::APPROVALS_MAX;
 use synod_kv::Entry;
+use synod_ledger::SealedBlock;
 use synod_lsm::Manifest;
-use synod_node::{Config, MapsSink, RecoverError, Recovered, RecoveryRecord, Start, StartError};
+use synod_node::{
+    Config, HeldPayloads, MapsSink, PayloadRecords, RecoverError, Recovered, RecoveryRecord, Start, StartError,
+};
 use synod_threshold::{EncryptionKeyMissing, KeyAgreement, KeyUnavailable, Recipient, RestoreRefused, SealedShares};
 use synod_types::boundary::{EntryKind, SealedFiles};
-use synod_types::{ActorId, Digest, LogIndex, NodeId, Seqno, Untrusted};
+use synod_types::{ActorId, Decode, Digest, LogIndex, NodeId, Seqno, Untrusted};
 
 use crate::locked::LockedNode;
 use crate::stored::StoredLedger;
@@ -85,6 +88,8 @@ pub struct Continuation {
     pub snapshot: Option<LogIndex>,
     /// The newer snapshots, each with the reason why it is not usable.
     pub unusable: Vec<(LogIndex, String)>,
+    /// The payloads that the node must store.
+    pub payloads: HeldPayloads,
 }
 
 impl LockedNode {
@@ -113,11 +118,21 @@ impl LockedNode {
                 Err(_) => unusable.push((index, "its state is invalid".into())),
             }
         }
-        let (start, snapshot) = match restored {
+        let ((start, payloads), snapshot) = match restored {
             Some(restored) => restored,
-            None => (read_records(self.begin(keys, ledger)?, ledger)?, None),
+            None => (read_records(self.begin(keys, ledger)?, PayloadRecords::default(), ledger)?, None),
         };
-        Ok(Continuation { recovered: start.recover(self.calendar.now(), approvals)?, snapshot, unusable })
+        let recovered = start.recover(self.calendar.now(), approvals)?;
+        let payloads = payloads.held_by(self.owner_in(&recovered));
+        Ok(Continuation { recovered, snapshot, unusable, payloads })
+    }
+
+    /// The ID of this node's owner. The plan may name that actor by a later key.
+    fn owner_in(&self, recovered: &Recovered) -> ActorId {
+        let block = recovered.records.iter().find_map(|record| SealedBlock::from_shared(&record.payload).ok());
+        let shares = block.and_then(|block| RecoveryRecord::of_block(&block).ok()?);
+        let owner = shares.and_then(|shares| shares.owner(self.key.verifying_key()));
+        owner.expect("the block of a recovery gives a share to the owner of its node")
     }
 
     fn begin(&self, keys: LedgerKeys, ledger: &StoredLedger) -> Result<Start, ContinueError> {
@@ -134,19 +149,24 @@ impl LockedNode {
         keys: &LedgerKeys,
         ledger: &StoredLedger,
         history: &Arc<dyn SealedFiles>,
-    ) -> Result<Start, Box<dyn Error>> {
+    ) -> Result<(Start, PayloadRecords), Box<dyn Error>> {
         let mut start = self.begin(keys.clone(), ledger)?;
         let voucher = self.stored_voucher(index, keys, ledger)?;
         start.accept_snapshots(voucher.map(|voucher| (index, voucher)).into_iter().collect());
-        start.restore_into(ledger.snapshots.parts(index), &mut FilesCheck(history), || ())?;
-        let start = read_records(start, ledger)?;
+        let mut sink = SnapshotSink { history, payloads: PayloadRecords::default() };
+        start.restore_into(ledger.snapshots.parts(index), &mut sink, || ())?;
+        let (start, payloads) = read_records(start, sink.payloads, ledger)?;
         start.check_snapshot_confirmed()?;
-        Ok(start)
+        Ok((start, payloads))
     }
 }
 
-/// Reads the records that `start` needs, up to the last block.
-fn read_records(mut start: Start, ledger: &StoredLedger) -> Result<Start, ContinueError> {
+/// Reads the records that `start` needs, up to the last block, and applies them to the `payloads`.
+fn read_records(
+    mut start: Start,
+    mut payloads: PayloadRecords,
+    ledger: &StoredLedger,
+) -> Result<(Start, PayloadRecords), ContinueError> {
     let mut unsigned = Vec::new();
     for record in (ledger.records)(start.next_index()) {
         let record = record?.danger_unchecked("only its kind is read before the start checks it");
@@ -155,22 +175,28 @@ fn read_records(mut start: Start, ledger: &StoredLedger) -> Result<Start, Contin
         // The signature of a block covers the entries before it. Those after the last block may be forged.
         for record in unsigned.drain(..if is_signed { unsigned.len() } else { 0 }) {
             start.push(Untrusted::new(record))?;
-            // No worker needs them.
-            while start.poll_action().is_some() {}
+            start.drain_writes(|writes| payloads.apply(writes));
         }
     }
-    Ok(start)
+    // All entries of the copy continue, whether they were committed or not.
+    start.uncommitted_writes().for_each(|writes| payloads.apply(writes));
+    Ok((start, payloads))
 }
 
-/// Ignores the worker's state, and checks that these are the files of its history. No peer could replace one.
-struct FilesCheck<'f>(&'f Arc<dyn SealedFiles>);
+/// Keeps only the payloads of the worker's state, and checks that these are the files of its history. No peer could replace one.
+struct SnapshotSink<'f> {
+    history: &'f Arc<dyn SealedFiles>,
+    payloads: PayloadRecords,
+}
 
-impl MapsSink for FilesCheck<'_> {
-    fn insert(&mut self, _: Entry<'_>) {}
+impl MapsSink for SnapshotSink<'_> {
+    fn insert(&mut self, entry: Entry<'_>) {
+        self.payloads.insert(entry);
+    }
 
     /// The digest of a shared snapshot does not depend on the result.
     fn finish(&mut self, _: Seqno, _: &[ActorId], manifest: &[u8]) -> Result<Digest, Box<dyn Error + Send + Sync>> {
-        match Manifest::decode(manifest)?.first_without_root(Arc::clone(self.0)) {
+        match Manifest::decode(manifest)?.first_without_root(Arc::clone(self.history)) {
             Some(number) => Err(format!("file number {number} of its history is missing or damaged").into()),
             None => Ok(Digest::default()),
         }

@@ -1,6 +1,6 @@
 //! Copies of a running node's ledger.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -10,6 +10,9 @@ use std::time::SystemTime;
 
 use synod_e2e::{Sandbox, run, synod, wait_until};
 use tempfile::NamedTempFile;
+
+/// The exit status of a backup that the network could not confirm.
+pub const NOT_CONFIRMED: i32 = 3;
 
 /// The largest message. A chunk file has room for five hundred.
 const MESSAGE_BYTES: usize = 64 << 10;
@@ -47,6 +50,65 @@ fn backups_of_running_nodes_add_only_what_is_new() {
     let oldest = before.keys().find(|name| name.starts_with("ledger_")).expect("there are files");
     assert_eq!(after[oldest], before[oldest], "a file without new records is not written again");
     sandbox.stop();
+}
+
+#[test]
+fn a_backup_succeeds_only_with_all_that_the_network_has() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let at = |line: &str| sandbox.shell(&format!("cd $SYNOD_DIR && {line}"));
+    let refused = |line: &str, cause: &str| {
+        let refused = at(line);
+        assert!(refused.status == 1 && refused.stderr.contains(cause), "{line}: {refused:?}");
+    };
+    let id = at("echo deed > deed; synod payload put deed --holder member-1").succeeded().stdout.trim().to_owned();
+    let file = format!("payloads/{id}.sealed");
+    at("synod backup good && cp -r node-1/ledger stopped").succeeded();
+
+    at(&format!("printf XXXX | dd of=node-1/ledger/{file} seek=4 bs=1 conv=notrunc")).succeeded();
+    refused("synod backup lacking", &format!("lacks {file}"));
+    refused("synod ledger verify lacking", &format!("lacks {file}"));
+    assert!(!sandbox.dir.join("lacking/backup.json").exists());
+    assert_eq!(at("synod backup good --json").succeeded().json()["payloads"]["missing"], 1);
+
+    // The node has no file whose removal it could record.
+    at(&format!("synod payload delete {id} --yes && synod backup good && synod backup lacking")).succeeded();
+    assert!(!sandbox.dir.join("good").join(&file).exists());
+
+    refused("synod backup behind --node stopped", "but the network has committed");
+    sandbox.decide("action = 'set_share_key'\nid = 'member-1'");
+    refused("synod backup good", "must register a share key");
+}
+
+#[test]
+fn a_recovery_takes_its_owners_payloads_from_all_copies() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "2"]);
+    let at = |line: &str| sandbox.shell(&format!("set -e; cd $SYNOD_DIR; {line}"));
+    let put = |holders: &str| {
+        let id = at(&format!("echo deed > deed; synod payload put deed {holders}")).succeeded().stdout;
+        format!("{}.sealed", id.trim())
+    };
+    let own = put("--holder member-1");
+    at("synod backup first --node node-1").succeeded();
+    put("--holder member-2");
+    let shared = put("--holder member-1 --holder member-2");
+    at("synod backup second --node node-2
+        synod node vouch --dir rescue --issuer members/member-1
+        synod node init --dir rescue --name rescue --owner members/member-1.crt --address rescue.test:7000 \
+            --client-address 127.0.0.1:0 --peer-address 127.0.0.1:0 > rescue.toml
+        synod recover plan --ledger first --ledger second --node rescue.toml --out plan.json
+        for n in 1 2; do
+            synod recover approve plan.json --ledger second --identity members/member-$n --share-key members/member-$n.share \
+                --out $n.json --yes
+        done")
+    .succeeded();
+
+    let refused = at("synod recover finish plan.json --ledger second --dir rescue 1.json 2.json");
+    assert!(refused.status == 1 && refused.stderr.contains("only the new node's owner holds"), "{refused:?}");
+    // Even root cannot create a file where a directory is. So the copy behaves as a read-only one would for a node.
+    at("mkdir second/lock; synod recover finish plan.json --ledger first --ledger second --dir rescue 1.json 2.json")
+        .succeeded();
+    let restored: BTreeSet<_> = files(&sandbox.dir.join("rescue/ledger/payloads")).into_keys().collect();
+    assert_eq!(restored, [own, shared].into());
 }
 
 #[test]

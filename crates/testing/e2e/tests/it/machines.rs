@@ -144,8 +144,8 @@ fn a_machine_recovers_a_lost_network() {
     let _lock = lock_heavy_tests();
     let path = |name: &str| stopped.dir.join(name).display().to_string();
     let rescue = new_node(&stopped, &[]);
-    run(["backup", &path("copy"), "--node", &path("node-1")]).succeeded();
-    run(["backup", &path("node-4/ledger"), "--node", &path("copy")]).succeeded();
+    assert_eq!(run(["backup", &path("copy"), "--node", &path("node-1")]).status, crate::backup::NOT_CONFIRMED);
+    assert_eq!(run(["backup", &path("node-4/ledger"), "--node", &path("copy")]).status, crate::backup::NOT_CONFIRMED);
     stopped.nodes.iter().for_each(|node| fs::remove_dir_all(&node.dir).expect("a directory can be removed"));
     let machine = Machine::start(&rescue, &build_image(synod(), &stopped.dir.join("image")));
     machine.wait_for("waiting for the approvals of a recovery", 1);

@@ -4,6 +4,8 @@ use std::fs;
 
 use synod_e2e::{RunningNode, Sandbox, free_ports, shell, wait_until};
 
+use crate::backup::NOT_CONFIRMED;
+
 #[test]
 fn every_command_follows_a_moved_ledger() {
     let stopped = Sandbox::with_arguments(&["--nodes", "1"]).stop();
@@ -80,14 +82,16 @@ fn a_backup_refuses_a_volume_that_its_node_has_left() {
     at("mv node-1/ledger first").succeeded();
     stopped.nodes[0].configure([("directory", "../first".into())]);
     let stopped = stopped.resume().stop();
-    at("synod backup of-current --node first").succeeded();
+    assert_eq!(at("synod backup of-current --node first").status, NOT_CONFIRMED);
 
     at("cp -a first second && cp -a first snapshot").succeeded();
     stopped.nodes[0].configure([("directory", "../second".into())]);
     let sandbox = stopped.resume();
     let refused = at("synod backup stale --node first");
     assert!(refused.status == 1 && refused.stderr.contains("an earlier ledger"), "{refused:?}");
-    at("synod backup of-snapshot --node snapshot && synod backup of-running --node second").succeeded();
+    assert_eq!(at("synod backup of-snapshot --node snapshot").status, NOT_CONFIRMED);
+    // No network file lies beside these volumes.
+    assert_eq!(at("synod backup of-running --node second").status, NOT_CONFIRMED);
     sandbox.stop();
 }
 

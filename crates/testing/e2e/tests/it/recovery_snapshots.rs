@@ -16,13 +16,14 @@ fn shell(sandbox: &Sandbox, lines: &str) -> Finished {
 }
 
 /// Recovers from the backup `copy` into the node `copy`-rescue. Returns the output of all steps, with the JSON of the last one.
-fn recover(sandbox: &Sandbox, copy: &str) -> Finished {
+/// The plan gets these `options`.
+fn recover(sandbox: &Sandbox, copy: &str, options: &str) -> Finished {
     let [client, peer] = free_ports();
     let lines = format!(
         "synod node vouch --dir {copy}-rescue --issuer members/member-1 >&2
         synod node init --dir {copy}-rescue --name rescue --owner members/member-1.crt --address 127.0.0.1:{client} \
             --client-address 127.0.0.1:{client} --peer-address 127.0.0.1:{peer} > {copy}.toml
-        synod recover plan --ledger {copy} --node {copy}.toml --out {copy}.json >&2
+        synod recover plan --ledger {copy} --node {copy}.toml --out {copy}.json {options} >&2
         for n in 1 2 3; do
             synod recover approve {copy}.json --ledger {copy} --identity members/member-$n --share-key members/member-$n.share \
                 --out {copy}-$n.json --yes >&2
@@ -61,7 +62,7 @@ fn files(dir: &Path, prefix: &str, extension: &str) -> Vec<PathBuf> {
 fn assert_whole_ledger_is_applied(sandbox: &Sandbox, copy: &str, spoil: impl FnOnce(&Path), reason: &str) {
     shell(sandbox, &format!("synod backup {copy} --node node-1"));
     spoil(&sandbox.dir.join(copy));
-    let finished = json(&recover(sandbox, copy));
+    let finished = json(&recover(sandbox, copy, "--accept-losses"));
     assert!(finished["snapshot"].is_null(), "{finished}");
     assert!(finished["unusable_snapshots"][0]["reason"].as_str().unwrap().contains(reason), "{finished}");
     start(sandbox, copy);
@@ -85,13 +86,20 @@ fn a_recovery_reads_only_the_end_of_an_old_ledger() {
     assert!(backup["snapshot_bytes"].as_u64() > Some(0), "{backup}");
     assert_eq!(json(&shell(&sandbox, "synod backup copy --node node-1 --json"))["snapshot_bytes"], 0);
 
-    // A read of this file would find the damage.
+    // Only a plan that accepts losses leaves this file unread.
     let chunks = files(&sandbox.dir.join("copy"), "ledger", "chunk");
     let whole = fs::read(&chunks[1]).unwrap();
     let mut damaged = whole.clone();
     damaged[whole.len() / 2] ^= 1;
     fs::write(&chunks[1], damaged).unwrap();
-    let finished = recover(&sandbox, "copy");
+    let refused = sandbox.shell(
+        "cd \"$SYNOD_DIR\"; synod node vouch --dir unused --issuer members/member-1
+        synod node init --dir unused --name unused --owner members/member-1.crt --address rescue.test:7000 \
+            --client-address 127.0.0.1:0 --peer-address 127.0.0.1:0 > unused.toml
+        synod recover plan --ledger copy --node unused.toml --out unused.json",
+    );
+    assert!(refused.status == 1 && refused.stderr.contains("has damage in ledger_"), "{refused:?}");
+    let finished = recover(&sandbox, "copy", "--accept-losses");
     assert!(finished.stderr.contains("only governance was verified"), "{finished:?}");
     assert_eq!(json(&finished)["snapshot"], backup["snapshot"]);
     assert_eq!(fs::metadata(&chunks[1]).unwrap().nlink(), 2, "the old files are not copied");
@@ -139,7 +147,7 @@ fn a_cosigned_recovery_needs_the_signatures_of_a_quorum() {
     assert_whole_ledger_is_applied(&sandbox, "forged", falsify_two, "too few co-signers");
 
     let backup = json(&shell(&sandbox, "synod backup copy --node node-1 --json"));
-    assert_eq!(json(&recover(&sandbox, "copy"))["snapshot"], backup["snapshot"]);
+    assert_eq!(json(&recover(&sandbox, "copy", ""))["snapshot"], backup["snapshot"]);
     let node = start(&sandbox, "copy");
     assert_used_snapshot(&node);
     // Nodes that join need one which the new co-signer can confirm.

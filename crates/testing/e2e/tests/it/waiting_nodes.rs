@@ -50,8 +50,11 @@ fn operators_found_and_recover_without_a_shell() {
     // All lose their keys.
     nodes.iter_mut().for_each(RunningNode::stop);
     let mut nodes = vms.each_ref().map(|vm| world.reboot(vm));
-    let backup =
-        |vm: &Vm| world.run(&format!("synod backup copy-{0} --node {0}/node --vm {1} --json", vm.name, vm.client));
+    let backup = |vm: &Vm| {
+        let copied = world.shell(&format!("synod backup copy-{0} --node {0}/node --vm {1} --json", vm.name, vm.client));
+        assert_eq!(copied.status, crate::backup::NOT_CONFIRMED, "{copied:?}");
+        copied
+    };
     let end = |vm: &&Vm| backup(vm).json()["last"].as_str().unwrap().split_once('.').unwrap().1.parse::<u64>().unwrap();
     let newest = vms.iter().max_by_key(end).unwrap();
     let second = backup(newest).json();

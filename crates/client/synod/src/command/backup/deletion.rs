@@ -16,7 +16,7 @@ use std::io;
 use std::time::{Duration, UNIX_EPOCH};
 
 use synod_daemon::ledger_files::versions::{Generations, Version};
-use synod_daemon::ledger_files::{ChunkFile, DeletedPart, LedgerStore, PendingDeletion, outlines};
+use synod_daemon::ledger_files::{ChunkFile, DeletedPart, PendingDeletion, outlines};
 use synod_host::SealedKind;
 use synod_ledger::{SealedBlock, Verifier};
 use synod_types::boundary::{EntryKind, LogRecord};
@@ -132,7 +132,7 @@ impl Deletion {
         let mut blocks = self.part.blocks.iter().chain([&self.first_kept]);
         let Some(block) = blocks.rfind(|block| block.first_seqno <= copy.committed()) else { return Ok(()) };
         let is_in_copy = if target.deleted_end().is_some_and(|own_end| block.index < own_end) {
-            let (_, own) = open_store(target)?.chunks_and_deleted()?;
+            let (_, own) = target.store()?.chunks_and_deleted()?;
             own.is_some_and(|own| own.blocks.contains(block))
         } else {
             file_with(&target.chunks(), block.index)?.records.contains(block)
@@ -188,7 +188,7 @@ impl Deletion {
         let mut verifier = self.verifier.clone();
         let is_detached = PendingDeletion::find(&target.listing()).is_some();
         // The indexes spare a read of all kept files. If they are unusable, the scan below reports any damage.
-        let indexed = if is_detached { Vec::new() } else { open_store(target)?.outline().unwrap_or_default() };
+        let indexed = if is_detached { Vec::new() } else { target.store()?.outline().unwrap_or_default() };
         add_later_blocks(&mut verifier, &indexed)?;
         let first = files.partition_point(|file| file.first_index <= verifier.next_index()).saturating_sub(1);
         for file in &files[first..] {
@@ -318,14 +318,6 @@ fn add_later_blocks(verifier: &mut Verifier, records: &[LogRecord]) -> Result<()
         }
     }
     Ok(())
-}
-
-fn open_store(target: &Target) -> Result<LedgerStore, Failure> {
-    let store = match target.is_bucket() {
-        true => LedgerStore::in_bucket(target.folder().clone()),
-        false => LedgerStore::open(target.place()),
-    };
-    Ok(store?)
 }
 
 fn not_allowed(reason: synod_ledger::FailureReason) -> Failure {

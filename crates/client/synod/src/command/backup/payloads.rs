@@ -1,7 +1,7 @@
-//! Copies the payloads of a node, and removes those that it has deleted.
+//! Copies the payloads of a node, and removes those that are deleted.
 //!
-//! Without the network's keys, a deleted payload looks like one that the node has lost. So the node records its deletions, and a backup
-//! removes only recorded payloads. It keeps any other that the node lacks, because it may have the last copy.
+//! Without the network's keys, a deleted payload looks like one that the node has lost. So a backup removes a payload only if the node
+//! has recorded its deletion, or says so when asked. It keeps any other that the node lacks, because it may have the last copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -12,10 +12,11 @@ use synod_host::SealedKind;
 use synod_types::Seqno;
 use synod_types::boundary::SealedFiles;
 
-use super::sealed_file::{NodeFiles, SealedFile, numbers, unless_removed};
+use super::contents::{Contents, Fingerprint, Payload};
+use super::network::Verdict;
+use super::sealed_file::{numbers, read_whole, size_of_file, unless_removed};
 use super::source::Source;
 use super::target::Target;
-use crate::cli::BackupArgs;
 use crate::failure::Failure;
 use crate::output;
 
@@ -26,179 +27,196 @@ pub(super) struct CopiedPayloads {
     pub stored: usize,
     /// How many of these are new.
     pub copied: usize,
-    /// How many it has removed, because the node has deleted them.
+    /// How many it has removed, because they are deleted.
     pub removed: usize,
     /// How many it keeps although the node lacks them.
     pub missing: usize,
 }
 
-/// Copies the new payloads of a ledger that ends with `last`, and removes deleted ones. `None` if the copy may lack some.
+/// What the network and the node say about the payloads. It is empty if they cannot be asked.
+#[derive(Default)]
+pub(super) struct Expected {
+    /// The payloads that the node must store.
+    pub held: Option<BTreeSet<u64>>,
+    /// The node's answers about the [open questions](open_questions).
+    pub verdicts: BTreeMap<u64, Verdict>,
+}
+
+/// The payloads about which to ask the node: the `held` ones without a checked copy, and those that may be deleted.
+pub(super) fn open_questions(target: &Target, contents: &Contents, held: &BTreeSet<u64>) -> BTreeSet<u64> {
+    let stored = Version::complete(&target.listing(), KIND);
+    let is_settled = |id: &u64| match contents.payloads.get(id) {
+        Some(Payload::Checked(listed)) => held.contains(id) && has_size(stored.get(id), listed.size),
+        _ => false,
+    };
+    let known = held.iter().chain(stored.keys()).chain(contents.payloads.keys());
+    known.copied().filter(|id| !is_settled(id)).collect()
+}
+
+/// Copies the new payloads of a ledger that ends with `last`, removes deleted ones, and notes both in `contents`.
 pub(super) fn update(
-    args: &BackupArgs,
     source: &Source,
     target: &Target,
+    contents: &mut Contents,
+    expected: &Expected,
     last: Seqno,
-) -> Result<Option<CopiedPayloads>, Failure> {
-    let stored = stored_files(target);
-    if args.ledger_only {
-        if !stored.is_empty() {
-            eprintln!(
-                "warning: the copy has {} payload(s), which --ledger-only neither updates nor removes",
-                stored.len()
-            );
-        }
-        return Ok(None);
-    }
-    match mirror(source, target, last) {
-        Ok(payloads) => Ok(Some(payloads)),
-        Err(error) if error.kind() == ErrorKind::Unsupported => {
-            eprintln!("warning: the release in the VM does not serve its payloads, so the copy lacks them");
-            eprintln!("hint: upgrade the node");
-            Ok(None)
-        }
-        Err(error) => Err(Failure::new(
+) -> Result<CopiedPayloads, Failure> {
+    mirror(source, target, contents, expected, last).map_err(|error| match error.kind() {
+        ErrorKind::Unsupported => Failure::new(
+            "the release in the VM does not serve its payloads, so the copy has only the ledger and the snapshots",
+            "upgrade the node",
+        ),
+        _ => Failure::new(
             format!("cannot copy the payloads to {}: {error}", target.place().display()),
             "the ledger in the copy is current; correct that or free some space, and run the command again",
-        )),
-    }
+        ),
+    })
 }
 
-fn mirror(source: &Source, target: &Target, last: Seqno) -> io::Result<CopiedPayloads> {
-    let node: NodeFiles<'_> = &|kind| source.sealed(kind);
-    let files = node(KIND)?;
-    let mut held = numbers(&*files)?;
-    // This comes first, so that a full target does not keep deleted payloads.
-    let removed = remove_deleted(source, target, &held);
-    let mut missing = stored_files(target);
-    missing.retain(|id, _| !held.contains(id));
-    // A recovery from this copy uses the later seqnos again, for other payloads.
-    held.retain(|id| *id <= last.0 || *id >= TIMED_ID_MIN);
-    let copied = copy_new(node, &*files, target, &held)?;
-    // An unreadable record of deletions fails the backup, but must not keep new payloads out of the copy.
-    let removed = removed?;
-    report_missing(target, &missing)?;
-    Ok(CopiedPayloads { stored: stored_files(target).len(), copied, removed, missing: missing.len() })
-}
-
-/// Returns the number of new files. One that cannot be read fails the backup, but only after the others.
-fn copy_new(node: NodeFiles<'_>, files: &dyn SealedFiles, target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
-    let stored = Version::complete(&target.listing(), KIND);
-    let unreadable = repair_unchecked(node, files, target, &stored)?;
-    let new: Vec<u64> = held.iter().copied().filter(|id| !stored.contains_key(id)).collect();
-    if target.is_bucket() && !new.is_empty() {
-        list_unchecked(target, &[&unreadable[..], &new].concat())?;
-    }
-    let progress = output::progress("copying the payloads", held.len() as u64);
-    let mut copied = 0;
-    let mut first_error = None;
-    for &id in held {
-        let versions = stored.get(&id).map_or(&[][..], Vec::as_slice);
-        let copy = || {
-            // A payload never changes, and its record is in the copy's ledger. So an equal size spares two reads for each.
-            let size = files.size(id)?.danger_unchecked("it only decides whether the file is copied");
-            // An empty file is damaged, and the node fetches it again.
-            if size == 0 || versions.iter().any(|version| version.size == size) {
-                return Ok(false);
-            }
-            let version = SealedFile::open(files, KIND, id)?.store(target, versions, &mut |_| ())?;
-            Ok(!versions.contains(&version))
-        };
-        match unless_removed(copy(), node, KIND, id) {
-            Ok(is_new) => copied += usize::from(is_new == Some(true)),
-            Err(error) if is_unreadable(files, id) && files.list().is_ok() => {
-                first_error.get_or_insert(error);
-            }
-            Err(error) => return Err(error),
-        }
-        progress.inc(1);
-    }
-    progress.finish_and_clear();
-    if target.listing().contains_key(UNCHECKED) {
-        list_unchecked(target, &unreadable)?;
-    }
-    first_error.map_or(Ok(copied), Err)
-}
-
-/// Compares the `stored` payloads that an interrupted backup may not have read back with the node's `files`, and replaces wrong ones. Returns
-/// those that the node cannot read now.
-fn repair_unchecked(
-    node: NodeFiles<'_>,
-    files: &dyn SealedFiles,
+fn mirror(
+    source: &Source,
     target: &Target,
-    stored: &BTreeMap<u64, Vec<Version>>,
-) -> io::Result<Vec<u64>> {
-    let mut unreadable = Vec::new();
-    let Some(size) = target.listing().get(UNCHECKED).copied() else { return Ok(unreadable) };
-    let list = target.folder().read(UNCHECKED, 0..size)?;
-    // The list itself may have wrong bytes. No payload was written after it then.
-    for id in String::from_utf8_lossy(&list).lines().filter_map(|line| line.parse().ok()) {
-        let repair = || {
-            let file = SealedFile::open(files, KIND, id)?;
-            let mut objects = stored.get(&id).into_iter().flatten().flat_map(Version::files);
-            objects.try_for_each(|(name, range)| file.repair(target, &name, range))
-        };
-        if !stored.contains_key(&id) {
-            continue;
-        }
-        if is_unreadable(files, id) {
-            unreadable.push(id);
-        } else {
-            unless_removed(repair(), node, KIND, id)?;
-        }
-    }
-    Ok(unreadable)
-}
-
-/// Replaces the list of the payloads that may not have been read back.
-fn list_unchecked(target: &Target, ids: &[u64]) -> io::Result<()> {
-    if ids.is_empty() {
-        return target.remove(UNCHECKED);
-    }
-    target.write(UNCHECKED, String::from_iter(ids.iter().map(|id| format!("{id}\n"))).into())
-}
-
-/// Whether the node's file is the cause of a failure, and not the target.
-fn is_unreadable(files: &dyn SealedFiles, id: u64) -> bool {
-    let size = files.size(id).map(|size| size.danger_unchecked("it only decides whether the backup continues"));
-    size.and_then(|size| files.read(id, 0, size as usize)).is_err()
-}
-
-/// Removes the payloads that the node has deleted, and returns their number. It may have `held` one again since.
-fn remove_deleted(source: &Source, target: &Target, held: &BTreeSet<u64>) -> io::Result<usize> {
-    let mut absent = stored_files(target);
-    absent.retain(|id, _| !held.contains(id));
-    if absent.is_empty() {
-        return Ok(0);
-    }
+    contents: &mut Contents,
+    expected: &Expected,
+    last: Seqno,
+) -> io::Result<CopiedPayloads> {
+    let files = source.sealed(KIND)?;
+    let on_node = numbers(&*files)?;
+    let stored = stored_files(target);
+    let held = expected.held.clone().unwrap_or_default();
+    let mut absent: BTreeSet<u64> = stored.keys().chain(contents.payloads.keys()).chain(&held).copied().collect();
+    absent.retain(|id| !on_node.contains(id));
     // The node records a deletion before it removes the file. So the record, read after the list, has each deleted one of these.
-    let deleted = source.deleted_payloads()?;
-    absent.retain(|id, _| deleted.contains(id));
-    for name in absent.values().flatten() {
-        target.remove(name)?;
+    let recorded = if absent.is_empty() { Ok(BTreeSet::new()) } else { source.deleted_payloads() };
+    let mut deleted = recorded.as_ref().map(|recorded| recorded & &absent).unwrap_or_default();
+    deleted.extend(expected.verdicts.iter().filter(|(_, verdict)| **verdict == Verdict::Deleted).map(|(id, _)| *id));
+
+    // A recovery from this copy uses the later seqnos again, for other payloads.
+    let is_in_ledger = |id: &u64| *id <= last.0 || *id >= TIMED_ID_MIN;
+    let wanted: BTreeSet<u64> = (&(&on_node | &held) - &deleted).into_iter().filter(is_in_ledger).collect();
+    let before = contents.payloads.clone();
+    contents.payloads.retain(|id, _| !deleted.contains(id));
+    if expected.held.is_some() {
+        // The node's owner does not hold these, so the copy need not get them back.
+        contents.payloads.retain(|id, _| held.contains(id) || stored.contains_key(id));
     }
-    Ok(absent.len())
+    adopt_unlisted(target, contents, &deleted)?;
+    for id in &wanted {
+        contents.payloads.entry(*id).or_insert(Payload::Wanted);
+    }
+    // The list changes first, so that it is true after a crash. But a full target must not keep deleted payloads.
+    let listed = if contents.payloads == before { Ok(()) } else { contents.write(target) };
+    let removed: Vec<_> = deleted.iter().filter_map(|id| stored.get(id)).collect();
+    removed.iter().copied().flatten().try_for_each(|name| target.remove(name))?;
+    listed?;
+
+    let copied = copy_all(source, &*files, target, contents, &(&wanted & &on_node), &expected.verdicts);
+    // An unreadable record of deletions fails the backup, but must not keep new payloads out of the copy.
+    recorded?;
+    for name in FORMER_LISTS {
+        if target.listing().contains_key(name) {
+            target.remove(name)?;
+        }
+    }
+    let stored = stored_files(target);
+    let missing = stored.keys().filter(|id| !on_node.contains(id)).count();
+    Ok(CopiedPayloads { stored: stored.len(), copied: copied?, removed: removed.len(), missing })
 }
 
-/// Warns of the payloads that the node lacks without a recorded deletion, and lists their files for the operator.
-fn report_missing(target: &Target, missing: &BTreeMap<u64, Vec<String>>) -> io::Result<()> {
-    if missing.is_empty() {
-        let has_list = target.listing().contains_key(MISSING);
-        return if has_list { target.remove(MISSING) } else { Ok(()) };
+/// Lists the payloads that an earlier release has stored, or whose list was lost.
+fn adopt_unlisted(target: &Target, contents: &mut Contents, deleted: &BTreeSet<u64>) -> io::Result<()> {
+    let stored = Version::complete(&target.listing(), KIND);
+    for (id, versions) in stored {
+        if !contents.payloads.contains_key(&id) && !deleted.contains(&id) {
+            let file = versions[0].read(target.folder(), 0..versions[0].size)?;
+            contents.payloads.insert(id, Payload::Copied(Fingerprint::of(&file)));
+        }
     }
-    let names: String = missing.values().flatten().map(|name| format!("{name}\n")).collect();
-    target.write(MISSING, names.into())?;
-    let count = missing.len();
-    let list = target.place().join(MISSING);
-    eprintln!("warning: the node lacks {count} payload(s) without a record of their deletion, so the copy keeps them");
-    eprintln!(
-        "hint: {} names their files; remove those that synod payload list shows as deleted, and restore the others",
-        list.display()
-    );
     Ok(())
 }
 
+/// Returns the number of new files. One that cannot be read fails the backup, but only after the others.
+fn copy_all(
+    source: &Source,
+    files: &dyn SealedFiles,
+    target: &Target,
+    contents: &mut Contents,
+    ids: &BTreeSet<u64>,
+    verdicts: &BTreeMap<u64, Verdict>,
+) -> io::Result<usize> {
+    let stored = Version::complete(&target.listing(), KIND);
+    let progress = output::progress("copying the payloads", ids.len() as u64);
+    let mut copied = 0;
+    let mut first_error = None;
+    for &id in ids {
+        progress.inc(1);
+        let listed = contents.payloads[&id];
+        let versions = stored.get(&id);
+        let is_checked = verdicts.get(&id) == Some(&Verdict::Intact);
+        let kept = listed.fingerprint().filter(|kept| has_size(versions, kept.size));
+        let read = || {
+            let size = size_of_file(files, id)?;
+            // A payload never changes. An empty file is damaged, and the node fetches it again.
+            let is_needed = size > 0 && !(matches!(listed, Payload::Checked(_)) && kept.is_some());
+            is_needed.then(|| read_whole(files, id)).transpose()
+        };
+        let file = match unless_removed(read(), &|kind| source.sealed(kind), KIND, id) {
+            Ok(Some(Some(file))) => file,
+            Ok(Some(None)) => continue,
+            // The node has deleted it just now, or discarded it as damaged.
+            Ok(None) => {
+                if versions.is_none() && source.deleted_payloads()?.contains(&id) {
+                    contents.payloads.remove(&id);
+                }
+                continue;
+            }
+            Err(error) if files.list().is_ok() => {
+                first_error.get_or_insert(error);
+                continue;
+            }
+            Err(error) => return Err(error),
+        };
+        let fingerprint = Fingerprint::of(&file);
+        let versions = versions.map_or(&[][..], Vec::as_slice);
+        // A file that the node has not authenticated replaces only a truncated one. If the copy has the same bytes, only the list is wrong.
+        if let Some(kept) = kept.filter(|kept| !is_checked && fingerprint.size <= kept.size)
+            && (fingerprint == kept || !has_file(target, id, &file, versions)?)
+        {
+            continue;
+        }
+        copied += usize::from(store(target, id, file, versions)?);
+        let is_checked = is_checked || listed == Payload::Checked(fingerprint);
+        let entry = if is_checked { Payload::Checked(fingerprint) } else { Payload::Copied(fingerprint) };
+        contents.payloads.insert(id, entry);
+    }
+    progress.finish_and_clear();
+    first_error.map_or(Ok(copied), Err)
+}
+
+/// Makes `file` the only one of the `stored` versions of a payload. Returns whether the copy lacked it.
+fn store(target: &Target, id: u64, file: bytes::Bytes, stored: &[Version]) -> io::Result<bool> {
+    let whole = Version::whole(KIND, id, file.len() as u64);
+    let is_new = !has_file(target, id, &file, stored)?;
+    if is_new {
+        target.write(&whole.name(), file)?;
+    }
+    let mut parts = stored.iter().filter(|version| !version.is_whole()).flat_map(Version::files);
+    parts.try_for_each(|(name, _)| target.remove(&name))?;
+    Ok(is_new)
+}
+
+/// Whether this `file` is among the `stored` versions of a payload, under its own name.
+fn has_file(target: &Target, id: u64, file: &[u8], stored: &[Version]) -> io::Result<bool> {
+    let whole = Version::whole(KIND, id, file.len() as u64);
+    Ok(stored.contains(&whole) && whole.read(target.folder(), 0..whole.size)?[..] == *file)
+}
+
+fn has_size(versions: Option<&Vec<Version>>, size: u64) -> bool {
+    versions.into_iter().flatten().any(|version| version.size == size)
+}
+
 /// The names of the files of each payload in `target`.
-fn stored_files(target: &Target) -> BTreeMap<u64, Vec<String>> {
+pub(super) fn stored_files(target: &Target) -> BTreeMap<u64, Vec<String>> {
     let mut files = BTreeMap::<_, Vec<_>>::new();
     for (name, size) in target.listing().iter() {
         if let Some(version) = Version::of_file(name, *size).filter(|version| version.kind == KIND) {
@@ -213,8 +231,5 @@ const KIND: SealedKind = SealedKind::Payloads;
 /// An ID from here on is a time in microseconds, which no recovery uses again. Smaller ones are seqnos.
 const TIMED_ID_MIN: u64 = 1 << 50;
 
-/// Lists the IDs of the payloads that a backup is about to store in a bucket, one on each line. It goes once all were read back.
-const UNCHECKED: &str = "unchecked-payloads.txt";
-
-/// Names the files of the payloads that the node lacks, one on each line. It is only for the operator.
-const MISSING: &str = "missing-payloads.txt";
+/// The files that [`Contents`] has replaced in release 0.4.0.
+const FORMER_LISTS: [&str; 2] = ["unchecked-payloads.txt", "missing-payloads.txt"];

@@ -59,21 +59,19 @@ fn run_rounds(
     loop {
         let began = Instant::now();
         // If the target is unreadable, the round below reports that.
-        if !has_read_earlier && let Ok(earlier) = LastComplete::read(folder) {
+        if !has_read_earlier && let Ok(earlier) = folder.list().and_then(|listing| LastComplete::read(folder, &listing))
+        {
             metrics.note_complete(earlier.map_or(0, |earlier| earlier.time));
             has_read_earlier = true;
         }
-        let pause = match round() {
-            Ok(report) => {
-                match report.is_complete() {
-                    true => metrics.note_complete(LastComplete::of(&report).time),
-                    false => metrics.note_failure(),
-                }
-                if let Err(failure) = report.print(json) {
-                    eprint!("{failure}");
-                }
-                interval.saturating_sub(began.elapsed())
+        let concluded = round().and_then(|report| {
+            if report.is_complete() {
+                metrics.note_complete(LastComplete::of(&report).time);
             }
+            report.conclude(json)
+        });
+        let pause = match concluded {
+            Ok(()) => interval.saturating_sub(began.elapsed()),
             Err(failure) => {
                 metrics.note_failure();
                 let pause = interval.min(RETRY_DELAY);

@@ -167,6 +167,20 @@ pub(super) fn numbers(files: &dyn SealedFiles) -> io::Result<BTreeSet<u64>> {
     Ok(files.list()?.danger_unchecked(ONLY_COPIED).into_iter().collect())
 }
 
+/// The size of one of these `files`, in bytes.
+pub(super) fn size_of_file(files: &dyn SealedFiles, number: u64) -> io::Result<u64> {
+    Ok(files.size(number)?.danger_unchecked(ONLY_COPIED))
+}
+
+/// Reads the file of a payload, which fits into one part.
+pub(super) fn read_whole(files: &dyn SealedFiles, number: u64) -> io::Result<Bytes> {
+    let size = size_of_file(files, number)?;
+    if size > PART_BYTES {
+        return Err(ErrorKind::FileTooLarge.into());
+    }
+    Ok(files.read(number, 0, size as usize)?.danger_unchecked(ONLY_COPIED))
+}
+
 /// Returns `None` for an error that only says that the node has removed the file with this `number` since it was listed. A file that the
 /// node still lists must be readable, or the backup would silently lack it.
 pub(super) fn unless_removed<T>(

@@ -14,6 +14,7 @@ use synod_daemon::ledger_files::versions::{Generations, Version};
 use synod_host::SealedKind;
 use synod_types::LogIndex;
 
+use super::check::{complete_versions, some_of};
 use super::sealed_file::{NodeFiles, SealedFile, is_damage, numbers, unless_removed};
 use super::target::Target;
 use crate::command::trailers::{check_content, check_file};
@@ -149,18 +150,12 @@ impl CopiedSnapshots {
         Ok(())
     }
 
-    /// Tells the operator of damaged files. Returns whether there are any.
-    pub fn warn_of_damage(&self) -> bool {
-        for name in &self.damaged {
-            eprintln!("warning: the node's file {name} is damaged, so the copy lacks it");
-        }
-        if !self.damaged.is_empty() {
-            eprintln!(
-                "hint: check the node's disk, and back up another node meanwhile. New snapshots replace a damaged one. \
-                 Remove a damaged file with history, and the node fetches it from a peer"
-            );
-        }
-        !self.damaged.is_empty()
+    /// Why the copy has no current snapshot, if that is so because the node has damaged files.
+    pub fn damage(&self) -> Option<Failure> {
+        let what = format!("the node has damage in {}, which the copy therefore lacks", some_of(&self.damaged));
+        let hint = "check the node's disk, and back up another node meanwhile. New snapshots replace a damaged one. \
+                    Remove a damaged file with history, and the node fetches it from a peer";
+        (!self.damaged.is_empty()).then(|| Failure::new(what, hint))
     }
 }
 
@@ -251,7 +246,11 @@ fn copy_with_files(
 /// Notes the versions that a backup has `copied` in the generations, and removes the files that belong to neither.
 fn rotate(target: &Target, copied: &[Version]) -> io::Result<()> {
     let earlier = Generations::read(target.folder(), &target.listing())?;
-    let generations = next_generations(earlier, copied);
+    let mut generations = next_generations(earlier, copied);
+    // The copy has all files of the node again, so the older ones that it has lost are no longer needed.
+    let complete = complete_versions(&target.listing());
+    generations.last.retain(|name| complete.contains(name));
+    generations.previous.retain(|name| complete.contains(name));
     target.write(Generations::FILE, generations.to_text().into())?;
     remove_others(target, &generations)
 }

@@ -108,7 +108,11 @@ impl Source {
 
     /// Whether the node may lack files with history, without which its snapshots cannot recover the network.
     pub fn lacks_history(&self) -> Result<bool, Failure> {
-        self.sealed(SealedKind::Signatures).and_then(|signatures| Mark::HistoryMissing.is_set(&*signatures)).hint(RETRY)
+        match self.sealed(SealedKind::Signatures).and_then(|signatures| Mark::HistoryMissing.is_set(&*signatures)) {
+            // An older release has all its history.
+            Err(error) if error.kind() == ErrorKind::Unsupported => Ok(false),
+            is_set => is_set.hint(RETRY),
+        }
     }
 
     /// The payloads that the node has recently deleted on purpose.

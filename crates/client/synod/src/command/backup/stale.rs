@@ -8,7 +8,7 @@ use synod_client::{Client, ClientOptions, NETWORK_FILE, Network};
 use synod_crypto::slot::slot_of;
 use synod_daemon::ledger_files::{Location, files};
 use synod_daemon::node_dir::{NODE_CONFIG, NodeDir, SLOT_CERTIFICATE};
-use synod_host::{has_vote, is_locked};
+use synod_host::is_locked;
 use synod_types::TxId;
 use tokio::time::timeout;
 
@@ -34,9 +34,6 @@ pub(super) fn check(named: &Path, source: &Location, network_file: Option<&Path>
             return Err(Failure::new(what, hint));
         }
         check_not_running_elsewhere(node, &source.directory, network_file)?;
-    }
-    if has_vote(&source.directory) {
-        eprintln!("warning: no node runs with {ledger}, so the network may have later transactions");
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use bytes::Bytes;
-use synod_daemon::ledger_files::{ChunkFile, DeletedPart, Folder, Listing, Location, locate};
+use synod_daemon::ledger_files::{ChunkFile, DeletedPart, Folder, LedgerStore, Listing, Location, locate};
 use synod_host::Objects;
 use synod_types::LogIndex;
 
@@ -46,6 +46,15 @@ impl Target {
     /// Reads the files.
     pub const fn folder(&self) -> &Folder {
         &self.folder
+    }
+
+    /// The copy as its readers see it.
+    pub fn store(&self) -> Result<LedgerStore, Failure> {
+        let store = match self.is_bucket() {
+            true => LedgerStore::in_bucket(self.folder.clone()),
+            false => LedgerStore::open(self.place()),
+        };
+        Ok(store?)
     }
 
     /// Its path, or its URL.

@@ -1,4 +1,5 @@
 mod buckets;
+mod check;
 mod deletion;
 mod payloads;
 
@@ -64,13 +65,26 @@ fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 fn run(copy: &Path, node: &Path) -> Result<(), String> {
     let args = BackupArgs { dir: copy.into(), node: Some(node.into()), ..BackupArgs::default() };
-    backup(&args, true).map_err(|failure| failure.to_string())
+    let report = back_up_once(&args, node, &Folder::directory(copy)).map_err(|failure| failure.to_string())?;
+    // No network runs that could confirm the copy.
+    report.shortfalls.faults.first().map_or(Ok(()), |fault| Err(fault.to_string()))
 }
 
 /// Backs the ledger in `node` up.
 fn run_into(folder: &Folder, node: &Path) -> Result<Report, Failure> {
     let retention = Some(std::time::Duration::from_secs(1));
     back_up_once(&BackupArgs { without_constitution: true, retention, ..BackupArgs::default() }, node, folder)
+}
+
+/// What a full check finds in `folder`.
+fn faults_in(folder: &Folder) -> FileFaults {
+    let store = match folder.bucket() {
+        Some(_) => LedgerStore::in_bucket(folder.clone()),
+        None => LedgerStore::open(folder.place()),
+    };
+    let store = store.unwrap();
+    let last_file = Chunk::read(store.chunks().unwrap().last().unwrap()).unwrap();
+    FileFaults::find(&store, copy::last_transaction(&last_file).unwrap(), Extent::All).unwrap()
 }
 
 fn put_payload(ledger: &Path, id: u64, content: &str) {
@@ -200,16 +214,23 @@ fn a_backup_follows_a_moved_ledger_and_refuses_the_old_one() {
 fn only_a_complete_backup_is_recorded() {
     let net = made_for_test(1);
     let copy = tempfile::tempdir().unwrap();
-    let node = net.path().join("node-1");
     let folder = Folder::directory(copy.path());
-    // No node runs.
-    assert!(!back_up_once(&BackupArgs::default(), &node, &folder).unwrap().is_complete());
-    let ledger_only = BackupArgs { ledger_only: true, ..BackupArgs::default() };
-    assert!(!back_up_once(&ledger_only, &node, &folder).unwrap().is_complete());
-    assert!(LastComplete::read(&folder).unwrap().is_none());
+    for ledger_only in [true, false] {
+        let args = BackupArgs { ledger_only, ..BackupArgs::default() };
+        let report = back_up_once(&args, &net.path().join("node-1"), &folder).unwrap();
+        assert!(!report.is_complete());
+        let failure = report.conclude(true).unwrap_err();
+        assert_eq!(failure.report_without_keys(&[]), std::process::ExitCode::from(Shortfalls::NOT_CONFIRMED));
+    }
+    assert_eq!(first_record(copy.path()).unwrap().index, LogIndex(1));
+    assert!(!copy.path().join(LastComplete::FILE).exists());
+}
 
-    assert!(run_into(&folder, &node).unwrap().is_complete());
-    assert!(LastComplete::read(&folder).unwrap().is_some());
+#[test]
+fn only_a_log_of_the_same_or_a_later_view_reaches_a_commit() {
+    for (last, expected) in [("3.10", true), ("3.11", true), ("4.11", true), ("3.9", false), ("2.12", false)] {
+        assert_eq!(reaches(last.parse().unwrap(), "3.10".parse().unwrap()), expected, "{last}");
+    }
 }
 
 /// A sealed file with this `content`.

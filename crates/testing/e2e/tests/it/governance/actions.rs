@@ -124,7 +124,7 @@ fn rules_for_clouds_are_shown_decided_and_compared() {
 }
 
 #[test]
-fn recovery_plans_warn_of_a_withdrawn_share_key() {
+fn recovery_plans_fail_for_a_withdrawn_share_key() {
     let world = World::with_nodes(1);
     let owner = world.sandbox.synod(&["identity", "show", world.member(1).to_str().unwrap(), "--json"]).json();
     // A signature, and evidence whose report only names the platform `tpm`. A plan verifies neither.
@@ -142,15 +142,12 @@ fn recovery_plans_warn_of_a_withdrawn_share_key() {
         let [ledger, node, out] =
             [world.sandbox.dir.join("node-1/ledger"), world.write("node.toml", &node), world.path(out)]
                 .map(|path| path.display().to_string());
-        world
-            .sandbox
-            .synod(&["recover", "plan", "--ledger", &ledger, "--node", &node, "--out", &out])
-            .succeeded()
-            .stderr
+        world.sandbox.synod(&["recover", "plan", "--ledger", &ledger, "--node", &node, "--out", &out])
     };
-    assert!(!plan("before.json").contains("share key"));
+    assert!(!plan("before.json").succeeded().stderr.contains("share key"));
     world.decide("[[action]]\naction = 'set_share_key'\nid = 'member-1'");
-    assert!(plan("after.json").contains("share key; it has none"));
+    let refused = plan("after.json");
+    assert!(refused.status == 1 && refused.stderr.contains("share key; it has none"), "{refused:?}");
 }
 
 fn cloud_rows() -> [Row; 4] {

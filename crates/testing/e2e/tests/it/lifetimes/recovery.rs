@@ -24,8 +24,16 @@ impl Processes<'_> {
         }
         let machine = self.machine(node);
         let copy = format!("backup-of-{}", machine.name);
-        self.run(&["backup", &copy, "--node", &machine.home()])?;
-        self.run(&["ledger", "verify", &copy])?;
+        self.write_network_file();
+        // The first member may not own this node, and a recovery may have lost payloads.
+        for command in [&["backup", &copy, "--node", &machine.home()][..], &["ledger", "verify", &copy]] {
+            let finished = self.synod.attempt(command);
+            if ![0, crate::backup::NOT_CONFIRMED].contains(&finished.status)
+                && !finished.stderr.contains("lacks payloads/")
+            {
+                return violated("a backup has all that its node has", format!("{finished:?}"));
+            }
+        }
         self.synod.write(SAVED_CONSTITUTION, self.run(&["constitution", "show"])?);
         self.backups.lock().unwrap().last = copy;
         Ok(())
@@ -55,7 +63,8 @@ impl Processes<'_> {
 
         let (plan, copy) = self.plan(&rescue, Subject::Plan)?;
         let home = rescue.home();
-        let mut finish = vec!["recover", "finish", "--json", &plan, "--ledger", &copy, "--dir", &home];
+        let mut finish =
+            vec!["recover", "finish", "--json", &plan, "--ledger", &copy, "--dir", &home, "--accept-losses"];
         finish.extend(files.iter().map(String::as_str));
         let finished = self.synod.attempt(&finish);
         match finished.status {
@@ -95,7 +104,17 @@ impl Processes<'_> {
         let file = format!("{}/{subject:?}.json", rescue.name);
         if !self.synod.folder.join(&file).exists() {
             let node = if subject == Subject::OtherNode { self.rival_of(rescue)? } else { rescue.proposal() };
-            self.synod.run(&["recover", "plan", "--ledger", &copy, "--node", &node, "--out", &file])?;
+            self.synod.run(&[
+                "recover",
+                "plan",
+                "--ledger",
+                &copy,
+                "--node",
+                &node,
+                "--out",
+                &file,
+                "--accept-losses",
+            ])?;
         }
         Ok((file, copy))
     }

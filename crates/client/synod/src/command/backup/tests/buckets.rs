@@ -12,7 +12,7 @@ fn views_of(folder: &Folder) -> String {
 /// The objects without those that differ between two equal backups.
 fn lasting_objects(bucket: &MemoryBucket) -> BTreeMap<String, bytes::Bytes> {
     let mut objects = bucket.state().objects.clone();
-    objects.retain(|name, _| name != "backup.json" && !name.starts_with("leases/") && !name.ends_with(".outline"));
+    objects.retain(|name, _| !name.starts_with("leases/") && !name.ends_with(".outline"));
     // After an interruption, a second file has the replaced records that were left.
     objects.retain(|name, _| !name.starts_with("replaced_"));
     objects
@@ -30,7 +30,7 @@ fn no_fault_at_any_step_loses_a_record() {
         run_into(&folder, earlier.path()).unwrap();
         bucket.state().requests = 0;
         bucket.state().fault = fault;
-        let is_complete = run_into(&folder, node.path()).is_ok_and(|report| report.is_complete());
+        let is_complete = run_into(&folder, node.path()).is_ok_and(|report| report.has_all_parts());
         bucket.state().fault = None;
         (bucket, folder, is_complete)
     };
@@ -52,7 +52,7 @@ fn no_fault_at_any_step_loses_a_record() {
             let has_replaced = bucket.names().iter().any(|name| name.starts_with("replaced_5_"));
             assert!(now == "1111111" || has_replaced, "{fault:?}");
 
-            assert!(run_into(&folder, node.path()).unwrap().is_complete(), "{fault:?}");
+            assert!(run_into(&folder, node.path()).unwrap().has_all_parts(), "{fault:?}");
             assert!(lasting_objects(&bucket) == expected, "{fault:?}");
         }
     }
@@ -110,7 +110,7 @@ fn a_later_backup_writes_only_what_is_new() {
     let mut written = bucket.state().written.clone();
     written.retain(|name| !name.starts_with("leases/") && !name.ends_with(".outline"));
     let last = file_name(LogIndex(6));
-    assert_eq!(written, [format!("{last}.spare"), format!("{last}.writing"), last, "backup.json".into()]);
+    assert_eq!(written, [format!("{last}.spare"), format!("{last}.writing"), last, "contents.txt".into()]);
     assert_eq!(bucket.names().iter().filter(|name| name.ends_with(".outline")).count(), 3);
 }
 

@@ -10,9 +10,9 @@ use self::node::{Ledger, sealed_text};
 use super::*;
 use crate::cli::{LedgerArgs, LedgerCommand};
 use crate::command::backup::memory_bucket::{Fault, MemoryBucket};
+use crate::command::deleted;
 use crate::command::ledger::{walk, walk_with};
 use crate::command::outline::Outline;
-use crate::command::{deleted, trailers};
 
 /// The bounds of the files of a node at an earlier backup, and now.
 const CASES: [(&[u64], &[u64]); 7] = [
@@ -106,7 +106,7 @@ fn a_new_copy_ignores_what_the_node_has_not_erased_yet() {
     ledger.write_file(&node, 7..12);
     assert_can_recover(&Folder::directory(node.path()));
     in_both_places(|folder| {
-        assert!(run_into(folder, node.path()).unwrap().is_complete());
+        assert!(run_into(folder, node.path()).unwrap().has_all_parts());
         assert_has_followed(folder, &ledger, (&[3], &[12, 18, 26]));
     });
 }
@@ -132,17 +132,16 @@ fn a_copy_follows_no_deletion_with_a_damaged_file() {
                 let mut content = fs::read(node.path().join(&name)).unwrap();
                 damage(&mut content);
                 fs::write(node.path().join(&name), content).unwrap();
-                let node_files = LedgerStore::open(node.path()).unwrap();
-                let damaged = trailers::damaged_files(&node_files, true).unwrap();
-                assert_eq!(damaged, [name.as_str()]);
-                assert_eq!(trailers::has_intact_snapshot(&node_files, &damaged).unwrap(), name.starts_with("history"));
+                let on_node = faults_in(&Folder::directory(node.path()));
+                assert_eq!(on_node.damaged, [name.clone()].into());
+                assert_eq!(on_node.lacks_snapshot, !name.starts_with("history"));
 
                 let report = run_into(folder, node.path()).unwrap();
-                assert!(report.deleted.is_postponed && !report.is_complete(), "{name}");
+                assert!(report.deleted.is_postponed && !report.has_all_parts(), "{name}");
                 assert_eq!(open(folder).deleted_end().unwrap(), None);
-                assert_eq!(trailers::damaged_files(&open(folder), true).unwrap(), [""; 0]);
+                assert_eq!(faults_in(folder), FileFaults::default());
 
-                assert!(run_into(folder, ledger.node(now).path()).unwrap().is_complete());
+                assert!(run_into(folder, ledger.node(now).path()).unwrap().has_all_parts());
                 assert_has_followed(folder, &ledger, (earlier, now));
             });
         }
@@ -156,7 +155,7 @@ fn a_truncated_snapshot_keeps_no_other_one_out_of_a_copy() {
     let intact = fs::read(path(15)).unwrap();
     fs::write(path(16), &intact[..intact.len() - 1]).unwrap();
     in_both_places(|folder| {
-        assert!(!run_into(folder, node.path()).unwrap().is_complete());
+        assert!(!run_into(folder, node.path()).unwrap().has_all_parts());
         assert_eq!(shared_snapshots(open(folder).sealed(SealedKind::Snapshot).unwrap()).unwrap(), [LogIndex(15)]);
     });
 }
@@ -170,7 +169,7 @@ fn a_confirmed_snapshot_without_its_header_is_not_overlooked() {
         let node = ledger.node(now);
         fs::write(node.path().join(SealedKind::Snapshot.file_name(20)), [0; 100]).unwrap();
         let report = run_into(folder, node.path()).unwrap();
-        assert!(report.deleted.is_postponed && !report.is_complete());
+        assert!(report.deleted.is_postponed && !report.has_all_parts());
     });
 }
 
@@ -187,11 +186,11 @@ fn a_copy_replaces_its_own_damaged_files_before_a_deletion() {
             let mut content = fs::read(node.path().join(&name)).unwrap();
             content[40] ^= 1;
             Target::lock(folder).unwrap().write(&name, content.into()).unwrap();
-            assert_eq!(trailers::damaged_files(&open(folder), false).unwrap(), [name]);
+            assert_eq!(faults_in(folder).damaged, [name].into());
 
-            assert!(run_into(folder, node.path()).unwrap().is_complete());
+            assert!(run_into(folder, node.path()).unwrap().has_all_parts());
             assert_has_followed(folder, &ledger, (earlier, now));
-            assert_eq!(trailers::damaged_files(&open(folder), true).unwrap(), [""; 0]);
+            assert_eq!(faults_in(folder), FileFaults::default());
         });
     }
 }
@@ -207,7 +206,7 @@ fn a_copy_follows_the_deletion_of_its_node() {
 
             let node = ledger.node(now);
             let report = run_into(folder, node.path()).unwrap();
-            assert!(report.is_complete() && !report.deleted.is_postponed);
+            assert!(report.has_all_parts() && !report.deleted.is_postponed);
             assert_eq!(report.deleted.before, Some(ledger.record(now[0]).first_seqno));
             assert_has_followed(folder, &ledger, (earlier, now));
 
@@ -254,7 +253,7 @@ fn a_crash_at_any_step_leaves_a_copy_that_can_recover() {
                 for place in places {
                     eprintln!("{earlier:?} to {now:?} in {}: {fault:?} from {first}", place.place().display());
                     assert_can_recover(&place);
-                    assert!(run_into(&place, node.path()).unwrap().is_complete());
+                    assert!(run_into(&place, node.path()).unwrap().has_all_parts());
                     assert_has_followed(&place, &ledger, (earlier, now));
                 }
                 seen.push(objects);
@@ -288,7 +287,7 @@ fn without_a_snapshot_a_whole_copy_keeps_its_old_records() {
         assert!(run_ledger_only(folder, &node).unwrap().deleted.is_postponed);
         fs::remove_file(node.path().join(SealedKind::Snapshot.file_name(23))).unwrap();
         let report = run_into(folder, node.path()).unwrap();
-        assert!(report.deleted.is_postponed && !report.is_complete());
+        assert!(report.deleted.is_postponed && !report.has_all_parts());
         assert!(refusal(run_ledger_only(folder, &ledger.node(&[28, 36]))).contains("could no longer recover"));
 
         let report = verified(folder);
@@ -307,10 +306,10 @@ fn a_copy_keeps_its_old_records_while_the_node_lacks_history() {
             node.path().join(SealedKind::Signatures.file_name(synod_daemon::ledger_files::Mark::HistoryMissing as u64));
         fs::write(&mark, "").unwrap();
         let report = run_into(folder, node.path()).unwrap();
-        assert!(report.deleted.is_postponed && !report.is_complete());
+        assert!(report.deleted.is_postponed && !report.has_all_parts());
         assert_eq!(verified(folder).deleted_before, None);
         fs::remove_file(mark).unwrap();
-        assert!(run_into(folder, node.path()).unwrap().is_complete());
+        assert!(run_into(folder, node.path()).unwrap().has_all_parts());
         assert_has_followed(folder, &ledger, (earlier, now));
     });
 }
@@ -386,7 +385,7 @@ fn a_copy_keeps_its_records_until_the_operators_period_has_ended() {
         in_both_places(|folder| {
             run_into(folder, ledger.node(&[1, 6, 12, 18]).path()).unwrap();
             let report = back_up_once(&args, ledger.node(&[12, 18, 26]).path(), folder).unwrap();
-            assert!(report.is_complete() && report.deleted.is_postponed);
+            assert!(report.has_all_parts() && report.deleted.is_postponed);
             assert_eq!(verified(folder).deleted_before, None);
         });
         in_both_places(|folder| {

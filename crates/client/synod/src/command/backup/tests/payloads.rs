@@ -1,6 +1,8 @@
 use synod_host::remove_payload;
 
 use super::*;
+use crate::command::backup::contents::{Fingerprint, Payload};
+use crate::command::backup::network::Verdict;
 
 fn stored(copy: &Path) -> Vec<String> {
     content(&copy.join("payloads")).into_values().map(|bytes| String::from_utf8(bytes).unwrap()).collect()
@@ -16,11 +18,9 @@ fn a_deleted_payload_leaves_and_a_lost_one_stays() {
     run(copy.path(), node.path()).unwrap();
     remove_payload(node.path(), 1).unwrap();
     fs::remove_file(node.path().join("payloads/2.sealed")).unwrap();
-    let list = copy.path().join("missing-payloads.txt");
     for _ in 0..3 {
         run(copy.path(), node.path()).unwrap();
         assert_eq!(stored(copy.path()), ["2", "3"]);
-        assert_eq!(fs::read_to_string(&list).unwrap(), "payloads/2.sealed\n");
     }
 
     // The node has fetched the lost one again, and holds the pruned one again.
@@ -30,7 +30,49 @@ fn a_deleted_payload_leaves_and_a_lost_one_stays() {
         run(copy.path(), node.path()).unwrap();
         assert_eq!(stored(copy.path()), ["1", "2", "3"]);
     }
-    assert!(!list.exists());
+}
+
+/// Copies the payloads of `node`, which holds the payload 1 and gives this `verdict` on it. Returns the entry in the list.
+fn update_with(copy: &Path, node: &Path, verdict: Option<Verdict>) -> Option<Payload> {
+    let folder = Folder::directory(copy);
+    let source = Source::open(&BackupArgs::default(), node, &folder).unwrap();
+    let target = Target::lock(&folder).unwrap();
+    let mut contents = match Contents::read(&folder, &target.listing()).unwrap() {
+        StoredContents::Intact(contents) => contents,
+        _ => Contents::default(),
+    };
+    let expected =
+        Expected { held: Some([1].into()), verdicts: verdict.map(|verdict| (1, verdict)).into_iter().collect() };
+    super::super::payloads::update(&source, &target, &mut contents, &expected, Seqno(3)).unwrap();
+    contents.write(&target).unwrap();
+    contents.payloads.get(&1).copied()
+}
+
+#[test]
+fn only_an_authenticated_file_replaces_a_damaged_one() {
+    let copy = tempfile::tempdir().unwrap();
+    let node = ledger("111");
+    assert_eq!(update_with(copy.path(), node.path(), None), Some(Payload::Wanted));
+    let intact = Payload::Checked(Fingerprint::of(b"right"));
+    for (on_node, verdict, entry, in_copy) in [
+        ("wrong", None, Payload::Copied(Fingerprint::of(b"wrong")), "wrong"),
+        ("right", Some(Verdict::Intact), intact, "right"),
+        ("wrong again", None, intact, "right"),
+    ] {
+        put_payload(node.path(), 1, on_node);
+        assert_eq!(update_with(copy.path(), node.path(), verdict), Some(entry));
+        assert_eq!(stored(copy.path()), [in_copy]);
+    }
+}
+
+#[test]
+fn a_deleted_payload_leaves_although_the_node_never_had_it() {
+    let copy = tempfile::tempdir().unwrap();
+    let replaced_node = ledger("111");
+    put_payload(replaced_node.path(), 1, "content");
+    update_with(copy.path(), replaced_node.path(), Some(Verdict::Intact));
+    assert_eq!(update_with(copy.path(), ledger("111").path(), Some(Verdict::Deleted)), None);
+    assert_eq!(stored(copy.path()), [""; 0]);
 }
 
 #[test]

@@ -1,0 +1,119 @@
+//! Judges a copy after a backup: what it lacks, and what could not be confirmed.
+
+use std::collections::BTreeSet;
+
+use synod_governance::gate::Gate;
+use synod_types::TxId;
+
+use super::check::{Extent, FileFaults, random_below, some_of};
+use super::contents::{Contents, Payload};
+use super::copy::Chunk;
+use super::network::NetworkState;
+use super::payloads::stored_files;
+use super::refusals::describe;
+use super::target::Target;
+use crate::failure::Failure;
+
+/// Why a backup has not reached its goal.
+#[derive(Default)]
+pub(super) struct Shortfalls {
+    /// What is known to be wrong with the copy.
+    pub faults: Vec<Failure>,
+    /// What could not be compared with the network.
+    pub doubts: Vec<Failure>,
+}
+
+impl Shortfalls {
+    /// The exit status of a backup that has copied all that the node has, but could not confirm that this is all.
+    pub const NOT_CONFIRMED: u8 = 3;
+
+    pub fn is_empty(&self) -> bool {
+        self.faults.is_empty() && self.doubts.is_empty()
+    }
+
+    pub fn add_fault(&mut self, what: impl Into<String>, hint: impl Into<String>) {
+        self.faults.push(Failure::new(what.into(), hint));
+    }
+
+    /// Notes that the copy cannot be confirmed, for this `cause`.
+    pub fn add_doubt(&mut self, cause: &Failure) {
+        let what = format!("copied, but not confirmed: {}", cause.message());
+        self.doubts.push(Failure::new(what, cause.hint()).with_exit(Self::NOT_CONFIRMED));
+    }
+
+    /// Compares a copy that ends with `last` with what the network has committed.
+    pub fn check_end(&mut self, last: TxId, NetworkState { committed, .. }: &NetworkState) {
+        if !reaches(last, *committed) {
+            self.add_fault(
+                format!("the copy ends with transaction {last}, but the network has committed {committed}"),
+                "the node has stopped, hangs or lags: see synod node status, and back up another node meanwhile",
+            );
+        }
+    }
+
+    /// Checks that a recovery could get the network's keys if all nodes were lost.
+    pub fn check_share_keys(&mut self, state: &NetworkState) {
+        let missing = Gate::of_constitution(&state.constitution).missing_share_keys();
+        if missing > 0 {
+            self.add_fault(
+                format!(
+                    "the copy cannot recover the network: {missing} more owner(s) of nodes must register a share key"
+                ),
+                "let each of them run synod share new, and let members accept its proposal; then back up again",
+            );
+        }
+    }
+
+    /// Checks that the node has authenticated the copy's files of the `held` payloads. [`Self::check_files`] finds the missing ones.
+    pub fn check_payloads(&mut self, target: &Target, contents: &Contents, held: &BTreeSet<u64>) {
+        let stored = stored_files(target);
+        let is_unchecked =
+            |id: &&u64| stored.contains_key(id) && !matches!(contents.payloads.get(id), Some(Payload::Checked(_)));
+        let unchecked: BTreeSet<_> = held.iter().filter(is_unchecked).collect();
+        if !unchecked.is_empty() {
+            self.add_doubt(&Failure::new(
+                format!("the node has not authenticated its files of the payloads {}", some_of(&unchecked)),
+                "let the node run, list it in the network file, and name its directory with --node",
+            ));
+        }
+    }
+
+    /// Checks the files in `target`, whose ledger ends with `last`. It reads only a sample of the older ones.
+    pub fn check_files(&mut self, target: &Target, last: TxId) -> Result<FileFaults, Failure> {
+        let faults = FileFaults::find(&target.store()?, last, Extent::Sample)?;
+        let lacks_payload = faults.missing.iter().any(|name| name.starts_with(synod_host::PAYLOADS_FOLDER));
+        for sentence in faults.describe(target.place()) {
+            self.add_fault(sentence, if lacks_payload { RESTORE_PAYLOAD } else { REMOVE_DAMAGED });
+        }
+        Ok(faults)
+    }
+
+    /// Reads one random file of the ledger in `target`, and compares its records with their checksums.
+    pub fn check_one_chunk(&mut self, target: &Target) {
+        let files = target.chunks();
+        let Some(file) = files.get(random_below(files.len())) else { return };
+        if let Err(why) = Chunk::read(file) {
+            self.add_fault(describe(&file.path, &why), REMOVE_DAMAGED);
+        }
+    }
+
+    /// Prints all but one of them, and returns that one. A fault decides the exit status.
+    pub fn into_result(mut self) -> Result<(), Failure> {
+        self.doubts.append(&mut self.faults);
+        let last = self.doubts.pop();
+        for earlier in &self.doubts {
+            eprint!("{earlier}");
+        }
+        last.map_or(Ok(()), Err)
+    }
+}
+
+/// Whether a log that ends with `last` has the `committed` transaction. Records of an earlier view may be ones that a leader has replaced.
+pub(super) fn reaches(last: TxId, committed: TxId) -> bool {
+    last.seqno >= committed.seqno && last.view >= committed.view
+}
+
+const REMOVE_DAMAGED: &str = "remove each damaged file from the copy, and back up again";
+
+const RESTORE_PAYLOAD: &str = "the node lacks these payloads too: let another holder's node run, or copy their files from another backup \
+     to the node's ledger/payloads; if a content is lost for good or was never sent, run synod payload delete";
