@@ -187,15 +187,13 @@ features! {
         Retention,
     }
     PROTOCOL_8 {
-        /// The service's signature covers what a block decides, so that it cannot be copied into another block.
+        /// The service signs the header of a recovery, and the receipts of a co-signed network carry their certificate.
         SignedDecisions,
-        /// The service key is replaced after a node that knew it has left.
-        RetiredServiceKeys,
         /// A request ID carries its expiry.
         ExpiringRequestIds,
         /// After all nodes have stopped, the network skips the views that a lost part of the ledger may have used.
         SkippedViews,
-        /// A proposal names the settings that it replaces, and fails if they have changed.
+        /// A proposal fails once a setting that it replaces has changed.
         PinnedSettings,
         /// The holder of a payload removes only its own copy.
         OwnCopies,

@@ -13,6 +13,8 @@
 //!
 //! The pause is a governance transaction, so it lasts through elections and restarts until members decide `resume_network`.
 
+use std::time::Duration;
+
 use synod_crypto::SALT_SIZE;
 use synod_governance::entries::Restart;
 use synod_governance::protocol::Feature;
@@ -63,10 +65,10 @@ impl State {
 
 impl Continuity {
     /// Notes the log with which the engine starts.
-    pub fn note_start(&mut self, cx: &Context) {
+    pub fn note_start(&mut self, now: Time, cx: &Context) {
         let tip = &cx.log().chain.last().tip;
         self.view_at_start = tip.entry_view;
-        self.has_run_before = tip.index > LogIndex(1);
+        self.has_run_before = tip.index > LogIndex(1) || !is_recently_founded(now, cx);
     }
 
     /// The salt with which this node opens `view`. It is marked if the network must skip views first.
@@ -150,7 +152,7 @@ impl Continuity {
             return false;
         }
         match cx.governance().restart() {
-            Restart::Vote if !has_only_genesis(cx) => is_idle && self.record(now, cx, &Request::Pause),
+            Restart::Vote if !has_only_genesis(cx) || !is_recently_founded(now, cx) => is_idle && self.record(now, cx, &Request::Pause),
             _ if self.may_have_lost_entries(cx) => is_idle && self.record(now, cx, &Request::RecordRestart),
             Restart::Vote | Restart::Automatic => {
                 self.become_continuous(now, cx);
@@ -197,6 +199,15 @@ fn has_only_genesis(cx: &Context) -> bool {
     let last = cx.log().chain.last();
     last.mode.has(Feature::FoundingDefaults) && last.tip.seqno == Seqno(1)
 }
+
+/// Whether a log with nothing but the genesis block can be taken for new. Later, it may be a copy from the day of the founding.
+fn is_recently_founded(now: Time, cx: &Context) -> bool {
+    let founded_at = cx.log().chain.last().epochs[0].time;
+    cx.network_time(now).since(founded_at) <= FIRST_START_DELAY_MAX
+}
+
+/// How long after the founding a start counts as the first one: enough for all founders to accept, also over a weekend.
+const FIRST_START_DELAY_MAX: Duration = Duration::from_hours(4 * 24);
 
 fn seal_record(now: Time, cx: &mut Context, request: &Request) -> Position {
     let request_id = RequestId(cx.random());

@@ -22,7 +22,7 @@ impl Node {
         }
         let Some(unconfirmed_peers) = self.cx.start_engine_if_confirmed(now) else { return };
         self.promises.unconfirmed_peers = Some(unconfirmed_peers);
-        self.continuity.note_start(&self.cx);
+        self.continuity.note_start(now, &self.cx);
         if self.membership.is_removed() {
             self.cx.consensus_mut().expect("the engine has just started").stop_campaigning();
         }

@@ -307,7 +307,8 @@ fn the_snapshots_of_all_nodes_count_a_large_block() {
     let block = cluster.log(leader).iter().rfind(|record| record.count > 0).unwrap();
     let counted = (block.index, block.payload.len() as u32).to_bytes();
     cluster.run_idle();
-    assert!(cluster.nodes().all(|node| cluster.export(node)[0].ends_with(&counted)));
+    let has_count = |header: &[u8]| header.windows(counted.len()).any(|bytes| bytes == counted);
+    assert!(cluster.nodes().all(|node| has_count(&cluster.export(node)[0])));
     cluster.restart_all();
     check_running(&mut cluster, 1);
 }

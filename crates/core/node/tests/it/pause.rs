@@ -74,6 +74,12 @@ fn the_first_start_needs_no_vote() {
         paused(&mut cluster);
     }
     paused(&mut founded(3, PROTOCOL_7));
+
+    // These disks may be copies from the day of the founding.
+    let mut late = founded(3, PROTOCOL_8);
+    late.skip(Duration::from_hours(5 * 24), |_, now| now);
+    late.restart_all();
+    paused(&mut late);
 }
 
 #[test]
