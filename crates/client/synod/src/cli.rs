@@ -324,8 +324,6 @@ mod tests {
             "synod sandbox",
             "synod sandbox --nodes 3 --members 3 --dir d --exec x",
             "synod sandbox --members 5 --participants 0 --admin public",
-            "synod sandbox --durability disk",
-            "synod sandbox --durability memory",
             "synod node run --dir d",
             "synod node join --dir d --like e --id 4 --name n --owner o --address a:1 --client-address b:2 --peer-address c:3",
             "synod image build --out i --kernel k.deb",
@@ -385,7 +383,6 @@ mod tests {
     fn invalid_command_lines_are_refused() {
         for line in [
             "synod sandbox --nodes 0",
-            "synod sandbox --durability ram",
             "synod bench log --depth 0 --nodes n",
             "synod bench log --batch 1001 --nodes n",
             "synod bench log --reads 101 --nodes n",

@@ -27,15 +27,6 @@ pub enum ReadPolicy {
     Transparent,
 }
 
-/// When nodes acknowledge a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Durability {
-    /// After a sync of the disk.
-    Disk,
-    /// The same as disk.
-    Memory,
-}
-
 /// The options of a sandbox.
 #[derive(Debug, Args)]
 #[command(after_help = SANDBOX_EXAMPLES)]
@@ -86,9 +77,6 @@ pub struct SandboxArgs {
     /// temporary directory that is removed at the end.
     #[arg(long)]
     pub dir: Option<PathBuf>,
-    /// Accepted for scripts of earlier versions. Nodes sync their disks with either value.
-    #[arg(long = "durability", value_enum, value_name = "DURABILITY")]
-    pub _durability: Option<Durability>,
     /// Run this command with sh -c, then stop and exit with its status.
     ///
     /// The environment contains SYNOD_RPC_URL (Ethereum JSON-RPC, if the network has the adapter evm), SYNOD_NODES (the
