@@ -12,7 +12,7 @@ use super::network::NetworkState;
 use super::payloads::stored_files;
 use super::refusals::describe;
 use super::target::Target;
-use crate::failure::Failure;
+use crate::failure::{Failure, NOT_CONFIRMED};
 
 /// Why a backup has not reached its goal.
 #[derive(Default)]
@@ -24,9 +24,6 @@ pub(super) struct Shortfalls {
 }
 
 impl Shortfalls {
-    /// The exit status of a backup that has copied all that the node has, but could not confirm that this is all.
-    pub const NOT_CONFIRMED: u8 = 3;
-
     pub fn is_empty(&self) -> bool {
         self.faults.is_empty() && self.doubts.is_empty()
     }
@@ -38,7 +35,7 @@ impl Shortfalls {
     /// Notes that the copy cannot be confirmed, for this `cause`.
     pub fn add_doubt(&mut self, cause: &Failure) {
         let what = format!("copied, but not confirmed: {}", cause.message());
-        self.doubts.push(Failure::new(what, cause.hint()).with_exit(Self::NOT_CONFIRMED));
+        self.doubts.push(Failure::new(what, cause.hint()).with_exit(NOT_CONFIRMED));
     }
 
     /// Compares a copy that ends with `last` with what the network has committed.

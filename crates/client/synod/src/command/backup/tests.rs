@@ -220,7 +220,7 @@ fn only_a_complete_backup_is_recorded() {
         let report = back_up_once(&args, &net.path().join("node-1"), &folder).unwrap();
         assert!(!report.is_complete());
         let failure = report.conclude(true).unwrap_err();
-        assert_eq!(failure.report_without_keys(&[]), std::process::ExitCode::from(Shortfalls::NOT_CONFIRMED));
+        assert_eq!(failure.report_without_keys(&[]), std::process::ExitCode::from(crate::failure::NOT_CONFIRMED));
     }
     assert_eq!(first_record(copy.path()).unwrap().index, LogIndex(1));
     assert!(!copy.path().join(LastComplete::FILE).exists());
