@@ -152,7 +152,9 @@ impl Continuity {
             return false;
         }
         match cx.governance().restart() {
-            Restart::Vote if !has_only_genesis(cx) || !is_recently_founded(now, cx) => is_idle && self.record(now, cx, &Request::Pause),
+            Restart::Vote if !has_only_genesis(cx) || !is_recently_founded(now, cx) => {
+                is_idle && self.record(now, cx, &Request::Pause)
+            }
             _ if self.may_have_lost_entries(cx) => is_idle && self.record(now, cx, &Request::RecordRestart),
             Restart::Vote | Restart::Automatic => {
                 self.become_continuous(now, cx);
