@@ -86,11 +86,10 @@ class Http:
                 failure = SynodError("InvalidResponse", "the response is not that of the API", _CHECK_URL, 200)
             # The refusal of a retry says nothing about an earlier attempt.
             is_uncertain |= not 300 <= (failure.status or 0) < 500 or failure.code == "RequestIdReused"
+            is_temporary = failure.code == "ConnectionFailed" or failure.status in (502, 503, 504)
             if failure.code == "Timeout":
                 attempts.note_silence()
-            elif failure.code == "RequestExpired":
-                break
-            elif failure.code != "ConnectionFailed" and failure.status not in (502, 503, 504):
+            elif failure.code == "RequestExpired" or not is_temporary:
                 break
         if request_id and is_uncertain:
             failure.may_have_run = True
