@@ -18,6 +18,7 @@ const SECRETS_OF_CLIENTS: &[(&str, &str)] = &[
     ("synod/src/local_network/genesis.rs", "ServiceKey SessionKeys AuditorKeys"),
     // Audits open a ledger with a grant, with shares, or through the directory of a node. An auditor's own key is a `NodeKey`.
     ("synod/src/command/audit.rs", "NodeKey AuditorKeys"),
+    ("synod/src/command/authenticity.rs", "AuditorKeys"),
     ("synod/src/command/decrypt.rs", "NodeKey SessionKeys AuditorKeys GrantedKeys disclosure"),
     ("synod/src/command/replay.rs", "ReplayKeys"),
     ("synod/src/lib.rs", "disclosure"),

@@ -27,6 +27,9 @@ pub struct ReplayArgs {
     pub dir: PathBuf,
     #[command(flatten)]
     pub keys: LedgerKeyArgs,
+    /// Require the ledger of this service: its first certificate, or the file from `synod node service --out`.
+    #[arg(long, value_name = "FILE")]
+    pub service: Option<PathBuf>,
 }
 
 /// The proof to verify.

@@ -37,6 +37,9 @@ pub struct AuditDecryptArgs {
     /// Verify only what the ledger has gained since an earlier audit, and note the new end in this file. The first call creates it.
     #[arg(long, value_name = "FILE")]
     pub checkpoint: Option<PathBuf>,
+    /// Require the ledger of this service: its first certificate, or the file from `synod node service --out`.
+    #[arg(long, value_name = "FILE")]
+    pub service: Option<PathBuf>,
 }
 
 /// The share for an auditor.

@@ -20,6 +20,9 @@ pub enum LedgerCommand {
     ///
     /// If old blocks were deleted after a retention period, a later block must allow that. With --json, "deleted_before" is
     /// then the first kept transaction.
+    ///
+    /// Anyone could have made a recovery from before protocol 8. A ledger with one needs --service with a file from synod node
+    /// service, or --key, unless its governance is public.
     Verify(LedgerArgs),
     /// Print one line per log entry, with the data that is visible without keys.
     ///
@@ -54,6 +57,9 @@ pub struct ShowArgs {
     /// The auditor's key.
     #[arg(long, value_name = "FILE")]
     pub key: Option<PathBuf>,
+    /// Require the ledger of this service: its first certificate, or the file from `synod node service --out`.
+    #[arg(long, value_name = "FILE")]
+    pub service: Option<PathBuf>,
 }
 
 /// The ledger to audit.
@@ -74,6 +80,9 @@ pub struct AuditArgs {
     /// Verify only what the ledger has gained since an earlier audit, and note the new end in this file. The first call creates it.
     #[arg(long, value_name = "FILE")]
     pub checkpoint: Option<PathBuf>,
+    /// Require the ledger of this service: its first certificate, or the file from `synod node service --out`.
+    #[arg(long, value_name = "FILE")]
+    pub service: Option<PathBuf>,
 }
 
 /// The node to back up.
@@ -130,13 +139,19 @@ fn interval(text: &str) -> Result<Duration, String> {
 }
 
 /// The ledger to verify.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct LedgerArgs {
     /// A node's directory, its ledger directory, or a backup: a directory, or a URL such as s3://bucket/prefix.
     pub dir: PathBuf,
     /// Continue after the part that an earlier call has verified, and note the new end in this file. The first call creates it.
     #[arg(long = "continue", value_name = "FILE")]
     pub verified: Option<PathBuf>,
+    /// Require the ledger of this service: its first certificate, or the file from `synod node service --out`.
+    #[arg(long, value_name = "FILE")]
+    pub service: Option<PathBuf>,
+    /// The auditor's key, with which the command checks the members' approvals of a recovery from before protocol 8.
+    #[arg(long, value_name = "FILE")]
+    pub key: Option<PathBuf>,
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use synod_ledger::{OpenRefused, SealedBlock};
 use synod_node::{Audit, AuditRefused, Audited};
 use synod_types::{ActorId, Epoch, Seqno, TxId, View};
 
+use super::authenticity::Authenticity;
 use super::decrypt::{Granted, epochs};
 use super::deleted;
 use super::outline::Outline;
@@ -29,12 +30,11 @@ use crate::output;
 pub fn audit(args: &AuditArgs, json: bool) -> Result<(), Failure> {
     // Before the ledger, which may take hours.
     let key = args.key.as_deref().map(UserKey::read).transpose()?;
+    let mut authenticity = Authenticity::new(args.service.as_deref())?;
     let outline = Outline::verify(&args.dir, args.checkpoint.as_deref())?;
-    let keys = match key {
-        None => AuditorKeys::default(),
-        Some(UserKey::Exported(keys)) => keys,
-        Some(UserKey::Private(key)) => Granted::find(&outline, &key, &[])?.into_admin_keys(),
-    };
+    outline.blocks().for_each(|block| authenticity.note(block));
+    authenticity.check_service(&outline.report)?;
+    let keys = admin_keys(key, &outline)?;
     if let Some(upto) = args.at.filter(|upto| !outline.contains(*upto)) {
         let hint = "`synod ledger show` prints the ids: view, dot, seqno";
         return Err(Failure::new(format!("the ledger has no transaction {upto}"), hint));
@@ -42,6 +42,18 @@ pub fn audit(args: &AuditArgs, json: bool) -> Result<(), Failure> {
     let mut report = Report::new(keys, args.at, json);
     outline.blocks().try_for_each(|block| report.block(block))?;
     report.finish(&outline.report, args.html.as_deref())
+}
+
+/// The keys of the administrative parts that `key` gives in the ledger with this `outline`.
+///
+/// # Errors
+/// If a grant is malformed.
+pub fn admin_keys(key: Option<UserKey>, outline: &Outline) -> Result<AuditorKeys, Failure> {
+    match key {
+        None => Ok(AuditorKeys::default()),
+        Some(UserKey::Exported(keys)) => Ok(keys),
+        Some(UserKey::Private(key)) => Ok(Granted::find(outline, &key, &[])?.into_admin_keys()),
+    }
 }
 
 /// The auditor's keys in `file`, which open the administrative parts of their epochs. With the private key of an auditor, the `outline` of

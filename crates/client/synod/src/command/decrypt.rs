@@ -21,6 +21,7 @@ use synod_types::{ActorId, Decode, Digest, Encode, Epoch, TxId};
 use synod_worker::{AdapterKit, Apply, Reply};
 
 use super::audit::{UserKey, request_name};
+use super::authenticity::Authenticity;
 use super::ledger::walk_blocks;
 use super::outline::Outline;
 use super::recover::{not_sealed, own_key};
@@ -52,7 +53,7 @@ struct AuditorShare {
 }
 
 /// The keys of the epochs that an auditor may read.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Granted(BTreeMap<Epoch, GrantedKeys>);
 
 impl Granted {
@@ -213,8 +214,13 @@ fn share(args: &AuditShareArgs) -> Result<(), Failure> {
 fn decrypt(args: &AuditDecryptArgs, kits: &[AdapterKit], json: bool) -> Result<(), Failure> {
     let key = synod_files::p256_key(&args.key).hint(AUDITOR_KEY)?;
     args.shares.iter().try_for_each(|file| read_share(file).map(drop))?;
+    let mut authenticity = Authenticity::new(args.service.as_deref())?;
     let outline = Outline::verify(&args.dir, args.checkpoint.as_deref())?;
+    outline.blocks().for_each(|block| authenticity.note(block));
+    authenticity.check_service(&outline.report)?;
     let (mut granted, has_unreadable_grants) = Granted::search(&outline, &key, &args.shares)?;
+    // A forged recovery can grant keys of its own. The auditor still gets the data if no evidence is at hand, but not status 0.
+    let approved = authenticity.check_approvals(outline.blocks(), granted.clone().into_admin_keys());
     let has_wanted_epoch = args.epoch.is_some_and(|epoch| granted.of(Epoch(epoch)).is_some());
     if has_unreadable_grants && !has_wanted_epoch {
         return Err(unreadable_grants(&granted));
@@ -252,7 +258,7 @@ fn decrypt(args: &AuditDecryptArgs, kits: &[AdapterKit], json: bool) -> Result<(
     if !sealed.is_empty() {
         eprintln!("not granted: {}", epochs(sealed.into_iter()));
     }
-    Ok(())
+    approved
 }
 
 /// The error for a key that opens only the `granted` epochs, and perhaps not all that members have granted to it.

@@ -14,12 +14,13 @@ use synod_types::chunk::file_name;
 use synod_types::{Digest, LogIndex};
 use synod_worker::AdapterKit;
 
-use super::audit::{self, Governance};
+use super::audit::{self, Governance, UserKey};
+use super::authenticity::{self, Authenticity};
 use super::backup::{Extent, FileFaults, NO_SNAPSHOT};
 use super::deleted;
 use super::outline::Outline;
 use crate::cli::{LedgerArgs, LedgerCommand, ShowArgs};
-use crate::failure::{Failure, Hint, cannot_read, unreadable};
+use crate::failure::{Failure, cannot_read, unreadable};
 use crate::output;
 
 /// Verifies, shows or audits a ledger's files.
@@ -37,18 +38,20 @@ pub fn ledger(command: &LedgerCommand, kits: &[AdapterKit], json: bool) -> Resul
 }
 
 fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
+    let mut authenticity = Authenticity::new(args.service.as_deref())?;
     let store = LedgerStore::open(&args.dir)?;
     let mut verifier = Verifier::new();
     if let Some(path) = args.verified.as_ref().filter(|path| path.exists()) {
-        let hint = "give --continue a file that it has written, or a new name to verify the whole ledger";
-        verifier = Verifier::continuing(&fs::read(path).map_err(unreadable(path))?).hint(hint)?;
-        eprintln!("everything before entry {} was verified earlier", verifier.next_index());
+        verifier = authenticity::continuing(&fs::read(path).map_err(unreadable(path))?)?;
         deleted::restart_if_overtaken(&mut verifier, &store)?;
     }
-    let verified = walk_with(&mut verifier, &store, |_| Ok(()))?;
-    if let (Ok(()), Some(path)) = (&verified, &args.verified) {
-        note_verified(path, verifier.committed())?;
-    }
+    let verified = walk_with(&mut verifier, &store, |entry| {
+        if let Some(block) = entry.block {
+            authenticity.note(block);
+        }
+        Ok(())
+    })?;
+    let committed = verifier.committed();
     let report = verified.and_then(|()| verifier.finish());
     if json && let Err(failure) = &report {
         output::json(&json!({
@@ -59,6 +62,14 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
         }))?;
     }
     let mut report = report.map_err(|failure| wrong(&failure))?;
+    let authentic = check_authenticity(authenticity, &report, args);
+    if json && let Err(failure) = &authentic {
+        output::json(&json!({"ok": false, "file": null, "offset": null, "reason": failure.message()}))?;
+    }
+    authentic?;
+    if let Some(path) = &args.verified {
+        note_verified(path, committed.map(|state| authenticity::note_of(state, &report)))?;
+    }
     deleted::complete_report(&mut report, &store);
     // A continued verification must stay quick.
     let extent = if args.verified.is_some() { Extent::Names } else { Extent::All };
@@ -75,14 +86,10 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
     if faults.lacks_snapshot {
         eprintln!("this copy of only the ledger {NO_SNAPSHOT}; it suffices for an auditor");
     }
-    if report.recoveries > 0 {
-        eprintln!(
-            "a new node continued this ledger {}: only synod ledger audit checks that members approved it",
-            match report.recoveries {
-                1 => "once".to_owned(),
-                times => format!("{times} times"),
-            }
-        );
+    match report.recoveries {
+        0 => {}
+        1 => eprintln!("a new node continued this ledger once"),
+        times => eprintln!("a new node continued this ledger {times} times"),
     }
     if let Some(torn) = &report.torn_tail {
         eprintln!(
@@ -95,15 +102,30 @@ fn verify(args: &LedgerArgs, json: bool) -> Result<(), Failure> {
 
 const REPLACE_FILES: &str = "in a backup, remove each damaged file, and back up again; on a node, check the disk, and see whether its peers have intact files";
 
+/// Reads the ledger again if it has approvals to check.
+fn check_authenticity(mut authenticity: Authenticity, report: &Report, args: &LedgerArgs) -> Result<(), Failure> {
+    authenticity.check_service(report)?;
+    if !authenticity.can_check_approvals(args.key.as_deref()) {
+        return authenticity.check_recoveries();
+    }
+    let key = args.key.as_deref().map(UserKey::read).transpose()?;
+    let outline = Outline::verify(&args.dir, None)?;
+    authenticity.check_approvals(outline.blocks(), audit::admin_keys(key, &outline)?)
+}
+
 /// Prints all entries in order, with governance events where the administrative part opens.
 fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
     if !json {
         output::text("index  view  kind         transactions        signer  committed  bytes  file:offset\n")?;
     }
+    let mut authenticity = Authenticity::new(args.service.as_deref())?;
     let keys = audit::keys(args.key.as_deref(), || Outline::verify(&args.dir, None))?;
     let is_keyless = keys.is_empty();
     let mut governance = Some(Governance::new(keys));
     let report = walk(&args.dir, |entry| {
+        if let Some(block) = entry.block {
+            authenticity.note(block);
+        }
         let mut happened = None;
         if let (Some(open), Some(block)) = (&mut governance, entry.block) {
             match open.block(block) {
@@ -122,7 +144,9 @@ fn show(args: &ShowArgs, json: bool) -> Result<(), Failure> {
         output::text(&lines.fold(entry_text(entry), |text, line| text + "             " + line + "\n"))
     })?;
     deleted::mention(&report);
-    Ok(())
+    authenticity.check_service(&report)?;
+    // With the keys, all approvals were executed again above.
+    if governance.is_none() { authenticity.check_recoveries() } else { Ok(()) }
 }
 
 /// Converts a verification error to a failure with a hint.

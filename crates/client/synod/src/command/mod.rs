@@ -1,6 +1,7 @@
 //! The short commands.
 
 pub mod audit;
+mod authenticity;
 pub mod backup;
 pub mod bench;
 pub mod bitcoin;

@@ -12,6 +12,7 @@ use synod_types::TxId;
 use synod_worker::AdapterKit;
 use tempfile::TempDir;
 
+use super::authenticity::Authenticity;
 use super::decrypt::Granted;
 use super::deleted;
 use super::ledger::walk;
@@ -46,13 +47,16 @@ struct Invalid {
 /// If the files are damaged, old blocks were deleted, or keys are missing.
 pub fn replay(args: &ReplayArgs, kits: &[AdapterKit], json: bool) -> Result<ExitCode, Failure> {
     deleted::refuse(&args.dir, "a replay executes every block from the first one on")?;
+    let mut authenticity = Authenticity::new(args.service.as_deref())?;
     let keys = Granted::of_user(&args.dir, &args.keys)?;
     let (mut state, mut summary) = (Replayer::new(&keys, kits), Summary::default());
-    walk(&args.dir, |entry| {
+    let ledger = walk(&args.dir, |entry| {
         let Some(block) = entry.block.filter(|block| block.header.count > 0) else { return Ok(()) };
+        authenticity.note(block);
         summary.add(block, state.check(block)?);
         state.apply(block)
     })?;
+    authenticity.check_service(&ledger)?;
     summary.ok = summary.invalid.is_empty();
     output::json_or_text(json, &summary, || summary.text())?;
     if summary.ok {

@@ -152,7 +152,13 @@ impl Operator<'_> {
             self.network.stop(node, Stop::Shutdown).await?;
         }
         for node in nodes {
-            self.network.run(&["ledger", "verify", &self.network.machine(node).ledger()])?;
+            self.network.run(&[
+                "ledger",
+                "verify",
+                &self.network.machine(node).ledger(),
+                "--service",
+                super::receipts::SERVICE_KEYS,
+            ])?;
         }
         Ok(())
     }

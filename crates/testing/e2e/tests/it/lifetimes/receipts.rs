@@ -87,7 +87,7 @@ fn claims_digest(record: &Record) -> Digest {
     sha256(&[b"synod adapter claims v1", &claims.0, adapter.as_bytes()])
 }
 
-const SERVICE_KEYS: &str = "service-keys.crt";
+pub const SERVICE_KEYS: &str = "service-keys.crt";
 
 /// Verifying a receipt costs a command, so only one in this many fetched receipts is verified.
 const RECEIPTS_PER_VERIFICATION: u64 = 10;

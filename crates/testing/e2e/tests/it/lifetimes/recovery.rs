@@ -26,7 +26,10 @@ impl Processes<'_> {
         let copy = format!("backup-of-{}", machine.name);
         self.write_network_file();
         // The first member may not own this node, and a recovery may have lost payloads.
-        for command in [&["backup", &copy, "--node", &machine.home()][..], &["ledger", "verify", &copy]] {
+        for command in [
+            &["backup", &copy, "--node", &machine.home()][..],
+            &["ledger", "verify", &copy, "--service", super::receipts::SERVICE_KEYS],
+        ] {
             let finished = self.synod.attempt(command);
             if ![0, crate::backup::NOT_CONFIRMED].contains(&finished.status)
                 && !finished.stderr.contains("lacks payloads/")

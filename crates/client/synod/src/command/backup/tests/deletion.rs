@@ -417,7 +417,11 @@ fn earlier_verifications_continue_after_a_deletion() {
         let notes = tempfile::tempdir().unwrap();
         let checkpoint = notes.path().join("checkpoint");
         let verify = |node: &TempDir| {
-            let args = LedgerArgs { dir: node.path().into(), verified: Some(notes.path().join("verified")) };
+            let args = LedgerArgs {
+                dir: node.path().into(),
+                verified: Some(notes.path().join("verified")),
+                ..LedgerArgs::default()
+            };
             let _status = crate::command::ledger::ledger(&LedgerCommand::Verify(args), &[], true)?;
             Outline::verify(node.path(), Some(&checkpoint))
         };
