@@ -38,7 +38,9 @@ fn leaves_include_their_issuer() {
     assert_eq!(leaf.lines().count(), 2);
     assert_eq!(leaf.lines().nth(1), authority.lines().next());
     let chain = fs::read_to_string(dir.path().join("desk.crt")).unwrap();
-    assert!(chain.ends_with(&fs::read_to_string(dir.path().join("ca.crt")).unwrap()));
+    // The file of the authority continues with the public half of its share key.
+    let issuer = &chain[chain.rfind("-----BEGIN CERTIFICATE-----").unwrap()..];
+    assert!(fs::read_to_string(dir.path().join("ca.crt")).unwrap().starts_with(issuer));
 }
 
 #[test]
