@@ -21,6 +21,7 @@ use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId};
 
 use self::payloads::PayloadSources;
+pub(crate) use self::payloads::check_stored as check_stored_payloads;
 use crate::failure::{Failure, Hint, already_exists, unreadable};
 use crate::ledger_files::{LedgerStore, Location};
 use crate::node_dir::NodeDir;
@@ -73,7 +74,8 @@ impl Recovery<'_> {
         let continuation = approvals.continue_ledger(&locked, &stored, &history).map_err(snapshot_needed::explain)?;
         let others = other_copies.iter().map(|other| LedgerStore::open(other)).collect::<Result<Vec<_>, _>>()?;
         let payloads = PayloadSources::find(&continuation.payloads, [&store].into_iter().chain(&others));
-        let payloads = payloads.hint("make the payloads of all copies readable")?;
+        let payloads =
+            payloads.hint("nothing was changed; run the command again, or remove a file that stays unreadable")?;
         if !accepts_losses {
             payloads.check_none_is_lost(&continuation.payloads)?;
         }
@@ -170,7 +172,7 @@ pub struct Continued {
     /// The newer snapshots that the node cannot use.
     #[serde(default)]
     pub unusable_snapshots: Vec<UnusableSnapshot>,
-    /// The payloads of the node's owner that no copy has. A node in a VM does not report them.
+    /// The payloads of the node's owner that no copy has. A node in a VM reports them only if it was to accept no losses.
     #[serde(default)]
     pub missing_payloads: BTreeSet<u64>,
 }

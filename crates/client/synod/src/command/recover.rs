@@ -24,7 +24,6 @@ use synod_daemon::node_dir::{APPROVALS, NodeDir};
 use synod_daemon::recovery::{
     Approvals, Continued, MORE_SHARES, Recovery, SealSharesError, UnusableSnapshot, refused_statement, seal_shares,
 };
-use synod_daemon::setup::path;
 use synod_daemon::{disclosure, vm};
 use synod_describe::{events, evidence};
 use synod_files::LARGE_FILE_BYTES_MAX;
@@ -517,7 +516,7 @@ fn continue_in_vm(
         })?;
     }
     let _spinner = output::spinner("the node verifies its ledger");
-    wait_for(node.post(path::RECOVERY, approvals.to_bytes()))
+    node.recover(approvals, args.accept_losses)
 }
 
 fn check_share_count(plan: &Plan, approvals: &Approvals) -> Result<(), Failure> {

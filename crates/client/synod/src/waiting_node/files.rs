@@ -11,13 +11,14 @@ use hyper::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use synod_daemon::ledger_files::{ChunkFile, LedgerStore, shared_snapshots};
+use synod_daemon::recovery::{Approvals, Continued};
 use synod_daemon::setup::{BODY_BYTES_MAX, FilesPath, path};
 use synod_host::{FilePart, SealedKind, parts_of};
 use synod_types::boundary::SealedFiles;
-use synod_types::{LogIndex, Untrusted};
+use synod_types::{Encode, LogIndex, Untrusted};
 
 use super::WaitingNode;
-use crate::failure::{Failure, unreadable};
+use crate::failure::{Failure, Hint, SAME_VERSION, unreadable};
 use crate::output;
 use crate::runtime::wait_for;
 
@@ -107,6 +108,21 @@ impl WaitingNode {
             }
         }
         Ok(true)
+    }
+
+    /// Lets the node continue its ledger. Unless the user `accepts_losses`, it refuses if a payload would be lost.
+    ///
+    /// # Errors
+    /// If the connection fails, or the node refuses.
+    pub fn recover(&self, approvals: &Approvals, accepts_losses: bool) -> Result<Continued, Failure> {
+        if !accepts_losses {
+            let response = self.send_if_known(Method::POST, path::LOSSLESS_RECOVERY, approvals.to_bytes().into())?;
+            // An older release cannot make that check.
+            if let Some(body) = response {
+                return serde_json::from_slice(&body).hint(SAME_VERSION);
+            }
+        }
+        wait_for(self.post(path::RECOVERY, approvals.to_bytes()))
     }
 
     /// Sends the files of a `kind` whose numbers are not among those `sent`, and adds these. Returns false if the node's release does not accept them.

@@ -1,14 +1,14 @@
 //! Finds the payloads of the new node's owner in the copies. The keys of the recovery authenticate each file.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::io::{self, ErrorKind};
 
 use synod_companion::payloads::Record;
 use synod_host::SealedKind;
 use synod_node::HeldPayloads;
 use synod_types::boundary::SealedFiles;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Hint};
 use crate::ledger_files::LedgerStore;
 
 /// Where the payloads that an organisation holds come from.
@@ -25,7 +25,8 @@ impl<'s> PayloadSources<'s> {
         let mut sources = Self { found: Vec::new(), missing: held.keys().copied().collect() };
         for copy in copies {
             let files = copy.sealed(SealedKind::Payloads)?;
-            let intact = sources.missing.extract_if(.., |id| is_intact(&*files, *id, &held[id])).collect();
+            let intact = intact_among(&*files, &sources.missing, held)?;
+            sources.missing.retain(|id| !intact.contains(id));
             sources.found.push((copy, intact));
         }
         Ok(sources)
@@ -45,14 +46,40 @@ impl<'s> PayloadSources<'s> {
     }
 }
 
-fn is_intact(files: &dyn SealedFiles, id: u64, record: &Record) -> bool {
+/// Returns the `held` payloads that a node in a VM lacks among its `files`. Fails if one of them would be lost.
+pub(crate) fn check_stored(files: &dyn SealedFiles, held: &HeldPayloads) -> Result<BTreeSet<u64>, Failure> {
+    let wanted: BTreeSet<u64> = held.keys().copied().collect();
+    let intact = intact_among(files, &wanted, held).hint("run the command again, or add --accept-losses")?;
+    let sources = PayloadSources { found: Vec::new(), missing: &wanted - &intact };
+    sources.check_none_is_lost(held)?;
+    Ok(sources.missing)
+}
+
+/// Those of the `wanted` payloads of which `files` has an intact file. An unreadable one is an error, because it may be intact.
+fn intact_among(files: &dyn SealedFiles, wanted: &BTreeSet<u64>, held: &HeldPayloads) -> io::Result<BTreeSet<u64>> {
+    let mut intact = BTreeSet::new();
+    for &id in wanted {
+        match is_intact(files, id, &held[&id]) {
+            Ok(true) => drop(intact.insert(id)),
+            Ok(false) => {}
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => {
+                let name = SealedKind::Payloads.file_name(id);
+                return Err(io::Error::new(error.kind(), format!("cannot read {name}: {error}")));
+            }
+        }
+    }
+    Ok(intact)
+}
+
+fn is_intact(files: &dyn SealedFiles, id: u64, record: &Record) -> io::Result<bool> {
     let has_size = |size: u64| if size == record.sealed_size() as u64 { Ok(()) } else { Err(()) };
     // The size comes first, because a lying leader can write a record of any size.
-    if !files.size(id).is_ok_and(|size| size.check(has_size).is_ok()) {
-        return false;
+    if files.size(id)?.check(has_size).is_err() {
+        return Ok(false);
     }
-    let sealed = files.read(id, 0, record.sealed_size());
-    sealed.is_ok_and(|sealed| sealed.check(|sealed| record.open(&sealed).ok_or(())).is_ok())
+    let sealed = files.read(id, 0, record.sealed_size())?;
+    Ok(sealed.check(|sealed| record.open(&sealed).ok_or(())).is_ok())
 }
 
 #[cfg(test)]
@@ -97,5 +124,29 @@ mod tests {
         held.insert(4, record(4, &[1]));
         let refused = PayloadSources::find(&held, &stores).unwrap().check_none_is_lost(&held).unwrap_err();
         assert!(refused.message().ends_with("such as 4"), "{refused}");
+    }
+
+    #[test]
+    fn a_node_in_a_vm_refuses_to_lose_a_payload() {
+        let copy = copy_with(&[(1, 1), (2, 9)]);
+        let files = LedgerStore::open(copy.path()).unwrap().sealed(SealedKind::Payloads).unwrap();
+        let mut held = HeldPayloads::from([(1, record(1, &[1])), (3, record(3, &[1, 2]))]);
+        assert_eq!(check_stored(&*files, &held).unwrap(), BTreeSet::from([3]));
+
+        held.insert(2, record(2, &[1]));
+        let refused = check_stored(&*files, &held).unwrap_err();
+        assert!(refused.message().ends_with("such as 2"), "{refused}");
+    }
+
+    #[test]
+    fn an_unreadable_file_is_not_a_missing_one() {
+        let copy = copy_with(&[]);
+        let files = LedgerStore::open(copy.path()).unwrap().sealed(SealedKind::Payloads).unwrap();
+        // Even root cannot follow a link to itself.
+        let path = copy.path().join(SealedKind::Payloads.file_name(1));
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        let held = HeldPayloads::from([(1, record(1, &[1]))]);
+        let error = intact_among(&*files, &BTreeSet::from([1]), &held).unwrap_err();
+        assert!(error.to_string().starts_with("cannot read payloads/1.sealed"), "{error}");
     }
 }

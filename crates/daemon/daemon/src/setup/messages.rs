@@ -27,6 +27,8 @@ pub mod path {
     pub const DELETED_PAYLOADS: &str = "/setup/ledger/deleted-payloads";
     /// `GET`: the proposal that adds the node as a new one. `POST` with the approvals continues the ledger.
     pub const RECOVERY: &str = "/setup/recovery";
+    /// `POST`: like [`RECOVERY`], but the node refuses if it lacks a payload that only its owner holds.
+    pub const LOSSLESS_RECOVERY: &str = "/setup/recovery/lossless";
     /// `GET`: the end of the node's log. `POST` with the name of a level sets it.
     pub const LOG: &str = "/setup/log";
 }

@@ -26,7 +26,7 @@ use crate::founder::Founder;
 use crate::node_dir::{NEXT_SLOT_KEY_FILE, NO_NETWORK, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
 use crate::provision::approvals::{self, Approvals};
 use crate::provision::{self, SlotKey, stored_ledger};
-use crate::recovery::{Continued, snapshot_needed};
+use crate::recovery::{Continued, check_stored_payloads, snapshot_needed};
 use crate::{log, platform, vm};
 
 /// A request of the operator that changes the node.
@@ -37,7 +37,11 @@ pub enum Order {
     Store(FileHeader, Vec<LogRecord>),
     /// A part of a snapshot, of history, of a payload or of the outline for that ledger, with the number of its file.
     StoreFile(SealedKind, u64, FilePart),
-    Recover(Approvals),
+    Recover {
+        approvals: Approvals,
+        /// Whether to continue although a payload is lost.
+        accepts_losses: bool,
+    },
 }
 
 impl Order {
@@ -210,7 +214,7 @@ impl<'a> Orders<'a> {
             }
             Order::Store(header, records) => self.store(header, records, host),
             Order::StoreFile(kind, number, part) => Ok(self.store_file(kind, number, &part, host)?),
-            Order::Recover(approvals) => self.recover(&approvals, host),
+            Order::Recover { approvals, accepts_losses } => self.recover(&approvals, accepts_losses, host),
         }
     }
 
@@ -274,7 +278,7 @@ impl<'a> Orders<'a> {
         Ok(json!({}))
     }
 
-    fn recover(&mut self, approvals: &Approvals, host: &mut Host) -> Result<Value, Failed> {
+    fn recover(&mut self, approvals: &Approvals, accepts_losses: bool, host: &mut Host) -> Result<Value, Failed> {
         let network = self.status.borrow().network.filter(|_| host.next_index().is_some());
         let network = network.ok_or("the node has no ledger").hint("set --ledger to the copy that the plan names")?;
         self.file_upload.abandon();
@@ -290,12 +294,17 @@ impl<'a> Orders<'a> {
             let hint = "the plan must name the ledger of this node, and its key since its last start; if it does";
             Failure::new(failure.message(), format!("{hint}: {}", failure.hint()))
         })?;
+        let mut continued = Continued::of(&continuation);
+        if !accepts_losses && !continuation.payloads.is_empty() {
+            let files = self.payloads.clone().unwrap_or_else(|| host.payloads());
+            continued.missing_payloads = check_stored_payloads(&*files, &continuation.payloads)?;
+        }
         // The operator has sent the payloads of all its copies, because only the keys show which of them its owner holds.
         if let Some(uploaded) = &self.payloads {
             let ids = uploaded.list().hint(DISK_SPACE)?.danger_unchecked("they only select files to remove");
-            ids.into_iter().filter(|id| !continuation.payloads.contains_key(id)).for_each(|id| uploaded.remove(id));
+            // A removal would tell backups that these are deleted, and they may have the last copy.
+            ids.into_iter().filter(|id| !continuation.payloads.contains_key(id)).for_each(|id| uploaded.discard(id));
         }
-        let continued = Continued::of(&continuation);
         approvals::append(continuation, host).map_err(Failed::Disk)?;
         self.has_upload = false;
         Ok(json!(continued))

@@ -151,7 +151,10 @@ impl Routes {
             (Method::Post, path::FOUND) => serde_json::from_slice(&body).map(Order::Found).hint(hint),
             (Method::Post, path::JOIN) => serde_json::from_slice(&body).map(Order::Join).hint(hint),
             (Method::Post, path::LEDGER) => Order::store(body),
-            (Method::Post, path::RECOVERY) => Approvals::from_bytes(&body).map(Order::Recover).hint(hint),
+            (Method::Post, path::RECOVERY | path::LOSSLESS_RECOVERY) => {
+                let accepts_losses = target == path::RECOVERY;
+                Approvals::from_bytes(&body).map(|approvals| Order::Recover { approvals, accepts_losses }).hint(hint)
+            }
             (Method::Post, _)
                 if let Some(FilesPath { kind, part: Some([number, offset, file_size]) }) =
                     FilesPath::parse(&target) =>

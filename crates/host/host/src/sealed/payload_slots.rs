@@ -278,7 +278,10 @@ impl SealedFiles for PayloadSlots {
     fn discard(&self, id: u64) {
         let index = &mut *self.index.lock();
         if index.is_complete(id) {
-            tracing::warn!(id, "a payload is damaged; fetching it from another holder");
+            tracing::warn!(
+                id,
+                "discarding a payload of another holder, or a damaged one that the node will fetch again"
+            );
         }
         self.erase_or_warn(index, id);
     }

@@ -2,7 +2,7 @@
 //!
 //! There may be many, so they have a directory of their own, and none stays open.
 //!
-//! `remove` deletes a payload on purpose, and [records that](deletions) for backups. `discard` drops a damaged or half-written file,
+//! `remove` deletes a payload on purpose, and [records that](deletions) for backups. `discard` drops a damaged, half-written or foreign file,
 //! of which a backup must keep its copy.
 
 pub(super) mod deletions;
@@ -146,7 +146,7 @@ impl SealedFiles for PayloadDirectory {
 
     fn discard(&self, id: u64) {
         if self.path(id).exists() {
-            tracing::warn!(file = %self.path(id).display(), "a payload is damaged; fetching it from another holder");
+            tracing::warn!(file = %self.path(id).display(), "discarding a payload of another holder, or a damaged one that the node will fetch again");
         }
         self.remove_files(id);
     }
