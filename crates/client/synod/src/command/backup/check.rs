@@ -24,7 +24,7 @@ use crate::failure::{Failure, cannot_read};
 pub enum Extent {
     /// Nothing: it finds only missing files.
     Names,
-    /// Files from a random one on, up to [`SAMPLE_BYTES`].
+    /// The files that were damaged last time, and others from a random one on, up to [`SAMPLE_BYTES`].
     Sample,
     /// Every byte.
     All,
@@ -182,8 +182,9 @@ impl FileFaults {
 
         let mut bytes_read = 0;
         for (kind, files, number) in unread {
-            if extent == Extent::Sample && bytes_read >= SAMPLE_BYTES {
-                break;
+            let was_damaged = contents.is_some_and(|contents| contents.damaged.contains(&kind.file_name(number)));
+            if extent == Extent::Sample && bytes_read >= SAMPLE_BYTES && !was_damaged {
+                continue;
             }
             let mut is_intact = || -> io::Result<bool> {
                 let size = size_of_file(files, number)?;

@@ -4,7 +4,7 @@
 //! contents.txt    one line of JSON, and one with the SHA-256 of that line
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,7 @@ use synod_daemon::ledger_files::{Folder, Listing};
 use synod_types::Digest;
 
 use super::target::Target;
+use crate::failure::{Failure, cannot_read, unwritable};
 
 /// The content of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +26,12 @@ pub(super) struct Contents {
     pub without_trailer: BTreeMap<u64, u64>,
     /// The payloads, by their IDs.
     pub payloads: BTreeMap<u64, Payload>,
+    /// The names of the sealed files that the last backup has found damaged. The next one reads them again, whatever its sample is.
+    #[serde(default)]
+    pub damaged: BTreeSet<String>,
+    /// The same for the files of the ledger.
+    #[serde(default)]
+    pub damaged_chunks: BTreeSet<String>,
 }
 
 /// How far the backup of one payload has come.
@@ -60,6 +67,24 @@ impl Contents {
     pub fn read(folder: &Folder, listing: &Listing) -> io::Result<StoredContents> {
         let Some(bytes) = folder.read_listed(listing, Self::FILE)? else { return Ok(StoredContents::Absent) };
         Ok(Self::parse(&bytes).map_or(StoredContents::Damaged, StoredContents::Intact))
+    }
+
+    /// The list in `target`, if that is intact.
+    pub fn intact_in(target: &Target) -> Result<Option<Self>, Failure> {
+        let path = target.place().join(Self::FILE);
+        let stored =
+            Self::read(target.folder(), &target.listing()).map_err(cannot_read(&path, "run the command again"))?;
+        match stored {
+            StoredContents::Intact(contents) => Ok(Some(contents)),
+            StoredContents::Absent | StoredContents::Damaged => Ok(None),
+        }
+    }
+
+    /// Like [`Self::write`], with a failure for people.
+    pub fn save(&self, target: &Target) -> Result<(), Failure> {
+        let path = target.place().join(Self::FILE);
+        self.write(target).map_err(unwritable(&path))?;
+        Ok(())
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {

@@ -42,7 +42,7 @@ use synod_host::SealedKind;
 
 pub use self::check::{Extent, FileFaults, NO_SNAPSHOT};
 pub use self::constitution::read_saved as read_saved_constitution;
-use self::contents::{Contents, StoredContents};
+use self::contents::Contents;
 use self::copy::Copy;
 use self::deletion::Deletion;
 use self::network::NetworkState;
@@ -54,7 +54,7 @@ use self::source::Source;
 use self::target::Target;
 use super::deleted::first_kept_seqno;
 use crate::cli::BackupArgs;
-use crate::failure::{Failure, Hint, cannot_read, unwritable};
+use crate::failure::{Failure, Hint, cannot_read};
 
 /// Backs a node up, once or on a schedule.
 ///
@@ -113,7 +113,7 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
     let mut snapshots = snapshots?;
     let payloads = payloads?;
 
-    shortfalls.check_one_chunk(&target);
+    shortfalls.check_some_chunks(&target)?;
     if let Some(state) = &state {
         shortfalls.check_end(copy.last, state);
     }
@@ -161,13 +161,7 @@ fn copy_contents(
     state: Option<&NetworkState>,
     shortfalls: &mut Shortfalls,
 ) -> Result<CopiedPayloads, Failure> {
-    let path = target.place().join(Contents::FILE);
-    let stored =
-        Contents::read(target.folder(), &target.listing()).map_err(cannot_read(&path, "run the command again"))?;
-    let mut contents = match stored {
-        StoredContents::Intact(contents) => contents,
-        StoredContents::Absent | StoredContents::Damaged => Contents::default(),
-    };
+    let mut contents = Contents::intact_in(target)?.unwrap_or_default();
     let mut expected = Expected::default();
     match state.map(|state| &state.holder) {
         Some(Ok(holder)) => {
@@ -190,7 +184,7 @@ fn copy_contents(
     };
     contents.has_constitution = target.listing().contains_key(constitution::FILE);
     // Also after a failure, so that the next backup need not repeat the work.
-    let listed = contents.write(target).map_err(unwritable(&path));
+    let listed = contents.save(target);
     let payloads = payloads?;
     history.map_err(cannot_read(target.place(), "run the command again"))?;
     saved?;

@@ -49,7 +49,7 @@ pub(super) struct Holder {
 pub(super) enum Verdict {
     /// It has authenticated the file.
     Intact,
-    /// The payload is deleted.
+    /// The network has committed the deletion of the payload.
     Deleted,
 }
 
@@ -115,7 +115,7 @@ fn slot_of_vm(client: &Client, constitution: &Constitution, actor: ActorId, addr
 }
 
 impl Holder {
-    /// Lists the payloads of the owner of `slot`. The `login` is that of `actor`, which counts as the owner if the slot is unknown.
+    /// Lists the payloads of the owner of `slot`. The `login` is that of `actor`, which must own all nodes if the slot is unknown.
     async fn ask(
         mut login: Login,
         constitution: &Constitution,
@@ -123,6 +123,12 @@ impl Holder {
         slot: Option<NodeId>,
         node: Option<NodeId>,
     ) -> Result<Self, Failure> {
+        if slot.is_none() && constitution.nodes.values().any(|node| node.owner != actor) {
+            return Err(Failure::new(
+                "the node's owner is unknown, and so are the payloads that it must store",
+                "set --node to the node's directory, and --vm to the address that the network file has for a VM",
+            ));
+        }
         let owner = slot.and_then(|slot| constitution.nodes.get(&slot)).map_or(actor, |node| node.owner);
         if owner != actor {
             login = login.of_owner(constitution.name_of(&owner).unwrap_or_default())?;
@@ -161,7 +167,12 @@ impl Holder {
                 let Ok(response) = client.send_to(node, &request).await else { return Ok(verdicts) };
                 match response.status {
                     200 => drop(verdicts.insert(id, Verdict::Intact)),
-                    410 => drop(verdicts.insert(id, Verdict::Deleted)),
+                    // A node also says so once its own clock has passed an expiry. Only the record shows a committed deletion.
+                    410 => match client.payload(id).await {
+                        Ok(record) if record.deleted_by.is_some() => drop(verdicts.insert(id, Verdict::Deleted)),
+                        Ok(_) => drop(open.insert(id)),
+                        Err(_) => return Ok(verdicts),
+                    },
                     // The node is busy, or the content may still arrive from its author or another holder.
                     429 | 503 => drop(open.insert(id)),
                     _ => {}

@@ -1,7 +1,7 @@
 //! Copies the payloads of a node, and removes those that are deleted.
 //!
 //! Without the network's keys, a deleted payload looks like one that the node has lost. So a backup removes a payload only if the node
-//! has recorded its deletion, or says so when asked. It keeps any other that the node lacks, because it may have the last copy.
+//! has recorded its deletion, or the ledger has it. It keeps any other that the node lacks, because it may have the last copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -46,6 +46,7 @@ pub(super) struct Expected {
 pub(super) fn open_questions(target: &Target, contents: &Contents, held: &BTreeSet<u64>) -> BTreeSet<u64> {
     let stored = Version::complete(&target.listing(), KIND);
     let is_settled = |id: &u64| match contents.payloads.get(id) {
+        Some(Payload::Checked(_)) if contents.damaged.contains(&KIND.file_name(*id)) => false,
         Some(Payload::Checked(listed)) => held.contains(id) && has_size(stored.get(id), listed.size),
         _ => false,
     };
@@ -154,10 +155,12 @@ fn copy_all(
         let versions = stored.get(&id);
         let is_checked = verdicts.get(&id) == Some(&Verdict::Intact);
         let kept = listed.fingerprint().filter(|kept| has_size(versions, kept.size));
+        let was_checked = matches!(listed, Payload::Checked(_)) && kept.is_some();
+        let is_damaged = contents.damaged.contains(&KIND.file_name(id));
         let read = || {
             let size = size_of_file(files, id)?;
             // A payload never changes. An empty file is damaged, and the node fetches it again.
-            let is_needed = size > 0 && !(matches!(listed, Payload::Checked(_)) && kept.is_some());
+            let is_needed = size > 0 && (is_damaged || !was_checked);
             is_needed.then(|| read_whole(files, id)).transpose()
         };
         let file = match unless_removed(read(), &|kind| source.sealed(kind), KIND, id) {
@@ -178,8 +181,13 @@ fn copy_all(
         };
         let fingerprint = Fingerprint::of(&file);
         let versions = versions.map_or(&[][..], Vec::as_slice);
-        // A file that the node has not authenticated replaces only a truncated one. If the copy has the same bytes, only the list is wrong.
-        if let Some(kept) = kept.filter(|kept| !is_checked && fingerprint.size <= kept.size)
+        let is_repair = is_damaged && kept == Some(fingerprint);
+        let may_replace = is_checked || is_repair;
+        if was_checked && !may_replace {
+            continue;
+        }
+        // Any other file replaces only a truncated one. If the copy has the same bytes, only the list is wrong.
+        if let Some(kept) = kept.filter(|kept| !may_replace && fingerprint.size <= kept.size)
             && (fingerprint == kept || !has_file(target, id, &file, versions)?)
         {
             continue;

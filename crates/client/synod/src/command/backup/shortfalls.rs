@@ -78,6 +78,12 @@ impl Shortfalls {
     /// Checks the files in `target`, whose ledger ends with `last`. It reads only a sample of the older ones.
     pub fn check_files(&mut self, target: &Target, last: TxId) -> Result<FileFaults, Failure> {
         let faults = FileFaults::find(&target.store()?, last, Extent::Sample)?;
+        if let Some(mut contents) = Contents::intact_in(target)?
+            && contents.damaged != faults.damaged
+        {
+            contents.damaged.clone_from(&faults.damaged);
+            contents.save(target)?;
+        }
         let lacks_payload = faults.missing.iter().any(|name| name.starts_with(synod_host::PAYLOADS_FOLDER));
         for sentence in faults.describe(target.place()) {
             self.add_fault(sentence, if lacks_payload { RESTORE_PAYLOAD } else { REMOVE_DAMAGED });
@@ -85,13 +91,29 @@ impl Shortfalls {
         Ok(faults)
     }
 
-    /// Reads one random file of the ledger in `target`, and compares its records with their checksums.
-    pub fn check_one_chunk(&mut self, target: &Target) {
+    /// Compares the records of the ledger in `target` with their checksums: in one random file, and in those that were damaged last time.
+    pub fn check_some_chunks(&mut self, target: &Target) -> Result<(), Failure> {
+        let contents = Contents::intact_in(target)?;
         let files = target.chunks();
-        let Some(file) = files.get(random_below(files.len())) else { return };
-        if let Err(why) = Chunk::read(file) {
-            self.add_fault(describe(&file.path, &why), REMOVE_DAMAGED);
+        let sampled = random_below(files.len());
+        let mut damaged: BTreeSet<String> = BTreeSet::new();
+        for (place, file) in files.iter().enumerate() {
+            let was_damaged = contents.as_ref().is_some_and(|contents| contents.damaged_chunks.contains(&file.name()));
+            if place != sampled && !was_damaged {
+                continue;
+            }
+            if let Err(why) = Chunk::read(file) {
+                self.add_fault(describe(&file.path, &why), REMOVE_DAMAGED);
+                damaged.insert(file.name());
+            }
         }
+        if let Some(mut contents) = contents
+            && contents.damaged_chunks != damaged
+        {
+            contents.damaged_chunks = damaged;
+            contents.save(target)?;
+        }
+        Ok(())
     }
 
     /// Prints all but one of them, and returns that one. A fault decides the exit status.

@@ -56,6 +56,20 @@ fn a_later_backup_fails_until_a_damaged_file_is_removed() {
 }
 
 #[test]
+fn a_later_backup_replaces_a_damaged_payload_only_with_the_listed_file() {
+    let (node, copy) = node_and_copy();
+    let path = copy.path().join(SealedKind::Payloads.file_name(2));
+    fs::write(&path, "the c0ntent").unwrap();
+    put_payload(node.path(), 2, "the cont3nt");
+    for _ in 0..2 {
+        assert!(run(copy.path(), node.path()).unwrap_err().contains("damage in payloads/2.sealed"));
+    }
+    put_payload(node.path(), 2, "the content");
+    run(copy.path(), node.path()).unwrap();
+    assert_eq!(fs::read(path).unwrap(), b"the content");
+}
+
+#[test]
 fn a_backup_without_a_list_passes_and_gets_one() {
     let (node, copy) = node_and_copy();
     fs::remove_file(copy.path().join(Contents::FILE)).unwrap();

@@ -1,7 +1,7 @@
 use synod_host::remove_payload;
 
 use super::*;
-use crate::command::backup::contents::{Fingerprint, Payload};
+use crate::command::backup::contents::{Fingerprint, Payload, StoredContents};
 use crate::command::backup::network::Verdict;
 
 fn stored(copy: &Path) -> Vec<String> {
