@@ -133,6 +133,8 @@ impl Turns {
         if base.is_some_and(|base| base.mode.takes_turns()) {
             self.agreement.begin_turns(replica);
         }
+        // A start commits the known entries before this rule sees them.
+        self.note_commit(chain.committed());
         let final_view = base.unwrap_or(chain.committed()).tip.entry_view;
         self.agreement.skip_views_before(final_view.max(self.skip_target));
     }
