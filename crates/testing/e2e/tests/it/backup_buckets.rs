@@ -150,13 +150,14 @@ fn members_recover_from_the_bucket_alone() {
     ));
     desk.download("one");
 
-    // A plan reads only the last epoch, but a new node gets no damaged file.
+    // A new node gets no file that was damaged after the plan.
+    let finish = desk.approve_recovery("rescue", &url, &format!("{url}/constitution.toml"));
     let objects = storage.objects("one");
     let intact = fs::read(home.join("one").join(&second_chunk)).unwrap();
     let mut damaged = intact.clone();
     damaged[intact.len() / 2] ^= 1;
     objects.put(&second_chunk, damaged.into()).unwrap();
-    let finish = desk.approve_recovery("rescue", &url, &format!("{url}/constitution.toml"));
+    desk.refused(&format!("synod recover plan --ledger {url} --node rescue.toml --out damaged.json"), &second_chunk);
     desk.refused(&finish, &second_chunk);
     objects.put(&second_chunk, intact.into()).unwrap();
     assert!(desk.run(&finish).json()["snapshot"].is_u64());

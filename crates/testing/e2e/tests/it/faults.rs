@@ -81,7 +81,7 @@ fn check(rounds: usize, victims: fn(&NodeStatus, &[NodeStatus]) -> Vec<NodeStatu
 /// The ledgers contain exactly the acknowledged writes after the seqno `before`.
 pub fn assert_written_once(sandbox: Sandbox, before: u64, acknowledged: &[Acknowledged]) {
     let after = settled(&sandbox);
-    let written = after - before;
+    let written = after - before - restarts_after(&sandbox, before);
     assert_eq!(
         written,
         acknowledged.len() as u64,
@@ -91,6 +91,20 @@ pub fn assert_written_once(sandbox: Sandbox, before: u64, acknowledged: &[Acknow
     assert_read_back(&sandbox, acknowledged);
     assert_eq!(settled(&sandbox), after, "a retry writes nothing");
     assert_ledgers_agree(sandbox);
+}
+
+/// The governance transactions after the seqno `before`. No member acts in these tests, so each records a restart of all nodes.
+fn restarts_after(sandbox: &Sandbox, before: u64) -> u64 {
+    let ledger = sandbox.nodes[0].dir.as_os_str();
+    let entries = run(["ledger".as_ref(), "show".as_ref(), "--json".as_ref(), ledger]).succeeded().stdout;
+    let mut restarts = 0;
+    for entry in entries.lines() {
+        let block = &serde_json::from_str::<serde_json::Value>(entry).unwrap()["block"];
+        if block["kind"] == "governance" && block["first_seqno"].as_u64().unwrap() > before {
+            restarts += 1;
+        }
+    }
+    restarts
 }
 
 /// Every acknowledged message is there: all of them on one node, a sample on each other.

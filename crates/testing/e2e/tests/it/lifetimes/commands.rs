@@ -54,6 +54,10 @@ impl Commands {
         Ok(serde_json::from_value(created["certificates"][0]["id"].clone()).unwrap())
     }
 
+    pub fn has(&self, file: &str) -> bool {
+        self.folder.join(file).exists()
+    }
+
     pub fn read(&self, file: &str) -> String {
         fs::read_to_string(self.folder.join(file)).unwrap()
     }

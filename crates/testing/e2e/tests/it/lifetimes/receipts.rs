@@ -31,6 +31,9 @@ impl Processes<'_> {
             let Some(certified) = self.fetch_receipt(author, record, "/certified")? else { return Ok(()) };
             receipt = certified;
             options.push(format!("--cosigners={cosigners}"));
+        } else {
+            // The network may have had co-signatures at other times.
+            options.push("--allow-uncertified".into());
         }
         self.synod.write("receipt.bin", receipt);
         let mut verify = vec!["receipt", "verify", "receipt.bin", "--service", SERVICE_KEYS];

@@ -6,6 +6,7 @@ use synod_types::NodeId;
 use super::commands::{identity, share_key};
 use super::machine::Machine;
 use super::processes::Processes;
+use super::receipts::SERVICE_KEYS;
 
 /// The copies of the ledger that a recovery can continue.
 #[derive(Clone, Default)]
@@ -25,11 +26,13 @@ impl Processes<'_> {
         let machine = self.machine(node);
         let copy = format!("backup-of-{}", machine.name);
         self.write_network_file();
+        if !self.synod.has(SERVICE_KEYS) {
+            self.hand_out_service_keys()?;
+        }
         // The first member may not own this node, and a recovery may have lost payloads.
-        for command in [
-            &["backup", &copy, "--node", &machine.home()][..],
-            &["ledger", "verify", &copy, "--service", super::receipts::SERVICE_KEYS],
-        ] {
+        for command in
+            [&["backup", &copy, "--node", &machine.home()][..], &["ledger", "verify", &copy, "--service", SERVICE_KEYS]]
+        {
             let finished = self.synod.attempt(command);
             if ![0, crate::backup::NOT_CONFIRMED].contains(&finished.status)
                 && !finished.stderr.contains("lacks payloads/")
