@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use synod_e2e::{Finished, Sandbox, wait_until};
+use synod_e2e::{Finished, Options, Sandbox, wait_until};
 
 #[test]
 fn unmodified_ethers_works() {
@@ -198,11 +198,22 @@ pub fn cast(sandbox: &Sandbox, arguments: &[&str]) -> Finished {
     cast.output().expect("cast runs").into()
 }
 
-/// Two proposals begin with the same settings, and each adds another instance.
+/// Two proposals begin with the same settings, and each adds another instance. From protocol 8 on, the second one would fail.
 #[test]
 fn members_notice_settings_that_another_proposal_has_overtaken() {
-    let sandbox = Sandbox::start();
-    let script = r#"cd "$SYNOD_DIR"
+    let folder = tempfile::tempdir().unwrap();
+    let founding = r#"mkdir members
+printf "[network]\nname = 'older'\nprotocol = 7\n" > older.toml
+for name in member-1 member-2 member-3; do
+    synod identity new --name $name --out members/$name
+    printf "[[member]]\nname = '$name'\ncertificate_file = 'members/$name.crt'\n" >> older.toml
+done
+printf "[[adapter]]\nname = 'evm'\nsettings = '%s'\n" '{"instances": [{"name": "main", "chain_id": 1337}]}' >> older.toml"#;
+    synod_e2e::shell(founding, folder.path(), &[]).succeeded();
+    let path = |name: &str| folder.path().join(name).into_os_string();
+    let arguments = vec!["--constitution".into(), path("older.toml"), "--identity".into(), path("members/member-1")];
+    let sandbox = Sandbox::with(Options { dir: Some(folder.path().join("net")), arguments });
+    let script = r#"cd "$SYNOD_DIR/.."
 member() { number=$1; shift; synod "$@" --identity "members/member-$number"; }
 for chain in 2 3; do
     synod constitution show --adapter evm | sed "s/\"instances\": \[/&{\"name\": \"c$chain\", \"chain_id\": $chain},/" > evm.json

@@ -73,7 +73,7 @@ impl Operator<'_> {
     async fn perform(&self, operation: Operation) -> Checked<Outcome> {
         self.grow_ledger(1).await?;
         let outcome = self.explorer.perform(operation).await?;
-        if matches!(operation.kind, Kind::RotateService | Kind::Recover) {
+        if matches!(operation.kind, Kind::RotateService | Kind::Recover | Kind::ToggleCosigning) {
             self.network.hand_out_service_keys()?;
         }
         if operation.kind == Kind::Archive && outcome == Outcome::Done && !self.network.consortium().has_retention {

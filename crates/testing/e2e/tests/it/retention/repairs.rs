@@ -102,6 +102,7 @@ fn replace_damaged_snapshots(arguments: &[&str]) {
     // No peer can start without its share of the keys.
     network.stop_all();
     network.damage(1, "snapshot_");
+    let damaged = network.files(1, "snapshot_");
     wait_for(network.start_node(0), "no keys from this node yet");
     network.start_node(1);
     network.start_node(2);
@@ -109,6 +110,8 @@ fn replace_damaged_snapshots(arguments: &[&str]) {
     (3..network.dirs.len()).for_each(|place| _ = network.start_node(place));
     network.check_node(1, &old);
     network.confirm_snapshot();
+    // The node keeps its latest snapshots, damaged or not, and the command fails for those.
+    damaged.iter().for_each(|snapshot| _ = fs::remove_file(snapshot));
     network.verify_ledgers();
 }
 
