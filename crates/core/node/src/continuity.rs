@@ -9,7 +9,7 @@
 //! other leader     marks its view                                     ──▶  the network skips views, and elects a leader again
 //! that leader      records the restart, or writes a pause             ──▶  continuous once that is committed
 //! ```
-//! [`crate::context::skipped_views`] explains the skip. Before protocol 8 there is none, and only a pause is recorded.
+//! [`crate::context::skipped_views`] explains the skip. Earlier protocols skip no views, and record only a pause.
 //!
 //! The pause is a governance transaction, so it lasts through elections and restarts until members decide `resume_network`.
 
