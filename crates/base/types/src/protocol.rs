@@ -201,6 +201,8 @@ features! {
         FormerReaders,
         /// A new network gets quotas that fit a machine, and its proposals expire.
         FoundingDefaults,
+        /// The service gets a new key when an organisation loses its last node.
+        RotationAfterOperator,
     }
 }
 

@@ -2,15 +2,12 @@
 //!
 //! Governance cannot execute an application's block again. For an invalid block it therefore needs the signed findings of a
 //! majority of the voters, so that no compromised minority can have an honest leader convicted.
-//!
-//! The service key is replaced by a second transaction. A new service key derives from the session keys, and the culprit knows
-//! those of the epoch in which it is convicted.
 
 use synod_crypto::VerifyingKey;
 use synod_misbehaviour::{Offence, Proof, ProofRefused, Verified};
 use synod_types::{ActorId, Decode, NodeId, Threshold};
 
-use crate::actions::{Action, RemoveNode, request_rotation};
+use crate::actions::{Action, RemoveNode};
 use crate::context::Work;
 use crate::entries::{Consequence, Conviction, EncodedProof, NodeEntry};
 use crate::event::Event;
@@ -66,11 +63,6 @@ impl Tables<'_> {
             Consequence::Suspend if self.may_suspend(proof.node)? => Consequence::Suspend,
             _ => Consequence::Propose,
         })
-    }
-
-    /// Whether a convicted node knows the service key.
-    pub fn is_rotation_due(&self) -> bool {
-        ROTATION_DUE.has(self.0, &())
     }
 }
 
@@ -149,15 +141,4 @@ fn check(work: &Work<'_>, proof: &Proof) -> Result<NodeEntry, Refused> {
         return Err(Refused::Proof { why: ProofRefused::Malformed });
     }
     if tables.is_conclusive(proof)? { Ok(entry) } else { Err(Refused::TooFewFindings { node }) }
-}
-
-/// Replaces the service key after a conviction. The change of the node list has ended the culprit's last epoch.
-pub(crate) fn rotate_service_key(work: &mut Work<'_>) -> Result<(), Refused> {
-    if !work.tables().is_rotation_due() {
-        return Err(Refused::NotDue);
-    }
-    request_rotation(&mut work.tx)?;
-    ROTATION_DUE.remove(&mut work.tx, &());
-    work.events.push(Event::ServiceKeyReplaced);
-    Ok(())
 }

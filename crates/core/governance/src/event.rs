@@ -77,7 +77,7 @@ pub enum Event {
         /// The digest of the proof.
         proof: Digest,
     },
-    /// The service has a new key, because a convicted node knows the previous one.
+    /// The service has a new key, because a convicted node or a former operator may know the previous one.
     ServiceKeyReplaced,
     /// A node has renewed its lease.
     LeaseRenewed {

@@ -13,7 +13,7 @@ use synod_kv::{State, Tx, WriteSet};
 use synod_types::Seqno;
 
 use crate::context::{Env, Work};
-use crate::conviction::{convict, rotate_service_key};
+use crate::conviction::convict;
 use crate::entries::{Pause, Restart, Status};
 use crate::event::Event;
 use crate::identity::Caller;
@@ -26,6 +26,7 @@ use crate::recovery::{note_possible_loss, recover};
 use crate::refused::Refused;
 use crate::request::Request;
 use crate::revocation::{revoke, revoke_below};
+use crate::service_key::rotate_service_key;
 use crate::tables::encryption_keys;
 use crate::tables::{PAUSE, ProposalId};
 use crate::{bonds, departure, joins, key_renewal, lease, retention};

@@ -48,6 +48,7 @@ pub mod renewal;
 mod request;
 mod retention;
 mod revocation;
+mod service_key;
 mod shares;
 pub mod statement;
 mod tables;

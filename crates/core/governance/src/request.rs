@@ -44,7 +44,7 @@ tagged! {
         8 => Pause,
         /// Convicts a node. Only nodes make this request and the next three, in the name of their owners.
         9 => Convict(EncodedProof),
-        /// Replaces the service key after a conviction.
+        /// Replaces the service key after a conviction, or after an operator has left.
         10 => RotateServiceKey,
         /// Takes the next step of a node's lease: begins it, challenges the node, or suspends the node.
         11 => AdvanceLease(NodeId),

@@ -23,6 +23,7 @@ use crate::proposals::replaced_settings::record_replaced;
 use crate::proposals::succession::{outdated_successions, remove_ballots, with_new_key};
 use crate::proposals::tally::Tally;
 use crate::protocol::Feature;
+use crate::service_key::note_departed_operator;
 use crate::tables::{
     ABANDONED, DECIDED, DECISIONS, EXPIRING, Mark, NODES, NODES_PENDING, OPEN, PROPOSALS, ProposalId, Read, Tables,
 };
@@ -69,6 +70,7 @@ pub(crate) fn decide(work: &mut Work<'_>, id: ProposalId, proposal: &Proposal) -
     work.tx = scratch;
     close(work, id, proposal, Status::Accepted, (&tally, policies), &[])?;
     work.events.extend(changes.events);
+    note_departed_operator(work)?;
     abandon(work, &changes.gone)?;
     remove_ballots(work, &successors)?;
     Ok(true)

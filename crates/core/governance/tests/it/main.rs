@@ -28,6 +28,7 @@ mod retention;
 mod robustness;
 mod room;
 mod rules;
+mod service_key;
 mod shared_work;
 mod sources;
 mod story;

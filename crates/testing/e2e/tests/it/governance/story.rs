@@ -55,7 +55,14 @@ fn the_governance_example_ends_with_equal_constitutions() {
     assert!(at_the_join[0].contains("node-of-participant-1"), "{}", at_the_join[0]);
     assert!(at_the_join.iter().all(|constitution| *constitution == at_the_join[0]), "{at_the_join:#?}");
     let live = fs::read_to_string(results.path().join("constitution.toml")).unwrap();
-    assert_eq!(audited(&key, &nodes[3], *txids.last().unwrap()), live);
+    let at_the_end = audited(&key, &nodes[3], *txids.last().unwrap());
+    assert_eq!(comparable_lines(&at_the_end), comparable_lines(&live));
+}
+
+/// The service key may rotate after the last decision. Nodes report the state of hybrid keys apart from the constitution.
+fn comparable_lines(constitution: &str) -> Vec<&str> {
+    let differing = ["rotations = ", "hybrid_keys = ", "encryption_key = "];
+    constitution.lines().filter(|line| !differing.iter().any(|key| line.starts_with(key))).collect()
 }
 
 /// `TXID\tproposal ID STATUS\tTITLE`

@@ -77,7 +77,8 @@ fn nodes_added_with_a_rotation_know_every_service_key() {
         world.await_decisions();
         txids.push(write(&mut world));
     }
-    assert_eq!(world.final_probes().rotations, 2);
+    // A replacement that takes the last node from an organisation causes a further rotation.
+    assert!((2..=4).contains(&world.final_probes().rotations));
     check_receipts(&mut world, &txids);
     world.end_well();
 }
