@@ -89,7 +89,7 @@ run synod log get --key 1
 run synod log put --key 3 --message "business goes on"
 
 chapter "A receipt names what was lost"
-run synod receipt verify lost.cose --service net/service.crt --key 2 --message "written after the copies"
+run synod receipt verify lost.cose --service net/service.crt.before-* --key 2 --message "written after the copies"
 if synod log get --key 2 2>/dev/null; then
     fail "the copies contained it"
 fi

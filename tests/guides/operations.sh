@@ -46,14 +46,10 @@ accept 1 "${members[@]}"
 for name in north south east; do echo "4 = \"127.0.0.1:${peer_port[west]}\"" >>"../$name/node/node.toml"; done
 await_voters 4
 
-has_role() {
-    { synod node status || true; } | grep -E "^ *$1 +$2 "
-}
-
 # The node stops by itself once members have accepted its new key.
 restart_north() {
     wait "$north_node" || true
-    synod node run --dir node &
+    synod node run --dir node 2> >(tee --append north.log >&2) &
     north_node=$!
     await_voters 4
 }
@@ -74,5 +70,5 @@ restart_north
 block operate/nodes 'remove_node' >removal.toml
 synod proposal submit removal.toml --identity north
 accept 4 "${members[@]}"
-eventually has_role 1 removed
+eventually grep --quiet 'this node was removed' north.log
 eventually prints moored synod log get --key 1

@@ -8,11 +8,12 @@ mod sending;
 mod signing;
 mod signing_time;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
-use rustls_pki_types::CertificateDer;
 use synod_types::limits::RETRY_TIME_MAX;
 use synod_types::{Expiry, NodeId, TxId};
 use tokio::sync::Semaphore;
@@ -20,9 +21,10 @@ use tokio::sync::Semaphore;
 use crate::attestation::Requirement;
 use crate::hedge::HEDGES_MAX;
 use crate::nodes::{Node, Nodes};
+use crate::pin::ServicePin;
+use crate::tls::pinned_config;
 use crate::{
     ClientError, Identity, Link, LinkError, Network, NodeEntry, NodeStatus, Purpose, RequestIds, encapsulated,
-    tls_config,
 };
 
 use self::expiry::Latest;
@@ -49,6 +51,8 @@ pub struct ClientOptions {
     /// Called when a request has waited for two seconds, with the maximum time of its retries. For interactive
     /// programs.
     pub still_waiting: Option<fn(Duration)>,
+    /// Called if the client has pinned a later key of the service, but cannot replace the service's file.
+    pub pin_not_stored: fn(&Path, &io::Error),
 }
 
 impl Default for ClientOptions {
@@ -60,6 +64,7 @@ impl Default for ClientOptions {
             retry_for: RETRY_TIME_MAX,
             reads_own_writes: true,
             still_waiting: None,
+            pin_not_stored: warn_of_old_file,
         }
     }
 }
@@ -78,8 +83,9 @@ pub struct Client {
 
 #[derive(Debug)]
 struct Inner {
-    /// The pinned certificate of the service.
-    service: CertificateDer<'static>,
+    pin: Arc<ServicePin>,
+    /// The generation of the pin that has admitted the open connections.
+    pin_generation: AtomicU64,
     credentials: RwLock<Credentials>,
     options: ClientOptions,
     requirement: RwLock<Option<Arc<Requirement>>>,
@@ -121,20 +127,22 @@ impl Client {
         if network.nodes.is_empty() {
             return Err(ClientError::NoNodes);
         }
-        let Network { service, identity, nodes } = network;
-        let tls = tls_config(&service, &identity)?;
-        Ok(Self::with_credentials(service, nodes, Credentials { identity, tls }, options))
+        let Network { service, service_file, identity, nodes } = network;
+        let pin = Arc::new(ServicePin::new(service, service_file));
+        let tls = pinned_config(&pin, &identity)?;
+        Ok(Self::with_credentials(pin, nodes, Credentials { identity, tls }, options))
     }
 
     fn with_credentials(
-        service: CertificateDer<'static>,
+        pin: Arc<ServicePin>,
         nodes: Vec<NodeEntry>,
         credentials: Credentials,
         options: ClientOptions,
     ) -> Self {
         let nodes = Nodes::new(nodes, None);
         let inner = Inner {
-            service,
+            pin_generation: AtomicU64::new(pin.generation()),
+            pin,
             credentials: RwLock::new(credentials),
             options,
             requirement: RwLock::default(),
@@ -178,7 +186,7 @@ impl Client {
     pub fn governance(&self) -> Self {
         let inner = &*self.inner;
         let options = ClientOptions { purpose: Purpose::Governance, ..inner.options.clone() };
-        let governance = Self::with_credentials(inner.service.clone(), self.nodes(), self.credentials(), options);
+        let governance = Self::with_credentials(Arc::clone(&inner.pin), self.nodes(), self.credentials(), options);
         governance.prefer(self.known().1);
         governance.set_requirement(self.requirement());
         if let Some(mark) = self.mark() {
@@ -251,7 +259,7 @@ impl Client {
         if self.credentials().identity.certificates() == identity.certificates() {
             return Ok(());
         }
-        let tls = tls_config(&self.inner.service, &identity)?;
+        let tls = pinned_config(&self.inner.pin, &identity)?;
         *self.inner.credentials.write().unwrap_or_else(PoisonError::into_inner) = Credentials { identity, tls };
         self.known().0.all().iter().for_each(Node::disconnect);
         Ok(())
@@ -289,7 +297,7 @@ impl Client {
         let Credentials { identity, tls } = self.credentials();
         let signer = Box::new(Signer::new(identity.clone(), self.inner.sign_for.clone(), node.id));
         let mut link = if node.is_encapsulated {
-            encapsulated::connect(&node.url, purpose, &self.inner.service, identity).await?
+            encapsulated::connect(&node.url, purpose, &self.inner.pin, identity).await?
         } else {
             let addresses = self.known().0.find(node).map(|known| Arc::clone(&known.addresses)).unwrap_or_default();
             let (address, stream) = addresses.dial(node).await?;
@@ -334,9 +342,27 @@ impl Client {
     }
 
     /// The pinned certificate of the service.
-    pub(crate) fn pinned(&self) -> &CertificateDer<'static> {
-        &self.inner.service
+    pub(crate) fn pin(&self) -> &ServicePin {
+        &self.inner.pin
     }
+
+    /// Closes the connections that an earlier pin has admitted, because a former operator may be at their other end.
+    pub(crate) fn disconnect_if_repinned(&self) {
+        let generation = self.inner.pin.generation();
+        if self.inner.pin_generation.swap(generation, Ordering::Relaxed) != generation {
+            self.known().0.all().iter().for_each(Node::disconnect);
+        }
+    }
+}
+
+fn warn_of_old_file(path: &Path, error: &io::Error) {
+    let warning = format!(
+        "warning: the service has a new key, but {} cannot be replaced: {error}\n\
+        hint: a former operator may know the old key, so replace that file with one from synod node service --out FILE",
+        path.display()
+    );
+    // The request has succeeded, so a closed stream must not end the program.
+    let _ = writeln!(io::stderr(), "{warning}");
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -5,19 +5,20 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use rustls_pki_types::CertificateDer;
 use synod_encapsulation::{Chunks, KEY_PERIOD, Kem, KeyConfig, PATH, PublicKey, UnsignedHello, frame_size};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream, ReadBuf, ReadHalf, duplex, join, split};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
 
 use crate::link::Channel;
+use crate::pin::ServicePin;
 use crate::response::read_head;
 use crate::{Identity, Link, LinkError, Purpose, Response, https, tls};
 
@@ -29,16 +30,16 @@ struct Pipe {
     task: Option<JoinHandle<Result<(), LinkError>>>,
 }
 
-/// Fetches the key of the node behind `url`, and checks that it belongs to `service`.
+/// Fetches the key of the node behind `url`, and checks that it belongs to the pinned service.
 pub(crate) async fn connect(
     url: &str,
     purpose: Purpose,
-    service: &CertificateDer<'_>,
+    pin: &Arc<ServicePin>,
     identity: Identity,
 ) -> Result<Link, LinkError> {
     let failed = |reason| LinkError::Proxy { url: url.into(), reason };
     let (proxy, asked_at) = (Proxy::at(url).map_err(failed)?, Instant::now());
-    let KeyConfig { certificates, key, .. } = proxy.fetch_key(service).await.map_err(failed)?;
+    let KeyConfig { certificates, key, .. } = proxy.fetch_key(pin).await.map_err(failed)?;
     let channel = Channel { certificate: certificates[0].to_vec(), exporter: key.id().channel_binding() };
     let (stream, pipe) = duplex(MESSAGE_BYTES);
     let sender = Sender { proxy, pipe, identity, purpose, key, key_used_until: asked_at + KEY_AGE_MAX };
@@ -60,7 +61,7 @@ impl Proxy {
     }
 
     /// The node's hybrid key. There is no fallback to the classical KEM, because a proxy could force it.
-    async fn fetch_key(&self, service: &CertificateDer<'_>) -> Result<KeyConfig, String> {
+    async fn fetch_key(&self, pin: &Arc<ServicePin>) -> Result<KeyConfig, String> {
         let response = self.request(hyper::Method::GET, Kem::Hybrid.key_target(), Vec::new()).await?;
         // Nodes of releases without the hybrid KEM answer with this status.
         let hint =
@@ -68,7 +69,7 @@ impl Proxy {
         let body = successful(response).await.map_err(|refusal| refusal + hint)?;
         let body = https::collect(body, MESSAGE_BYTES).await?;
         let config = KeyConfig::verify(Kem::Hybrid, &body).map_err(|error| format!("{error}; {PASS_QUERY}"))?;
-        tls::verify_node(service, &config.certificates)
+        tls::verify_node(pin, &config.certificates)
             .map_err(|error| format!("the key is not that of a node: {error}"))?;
         Ok(config)
     }

@@ -41,6 +41,7 @@ mod link;
 mod network;
 mod nodes;
 mod payloads;
+mod pin;
 pub mod pkcs11;
 mod proofs;
 mod receipt;

@@ -31,6 +31,8 @@ use crate::{ClientError, Identity};
 pub struct Network {
     /// The pinned certificate of the service.
     pub service: CertificateDer<'static>,
+    /// The file of that certificate. A client replaces it once most nodes confirm a later key.
+    pub service_file: Option<PathBuf>,
     /// The client's identity.
     pub identity: Identity,
     /// The nodes, at least one.
@@ -94,15 +96,15 @@ impl Network {
         }
         let nodes = resolve(nodes, encapsulate, path.as_ref(), &base)?;
         synod_keystore::install();
-        let service = synod_files::certificates(&base.join(service_certificate))
-            .map_err(ClientError::of_file("service certificate"))?[0]
-            .to_pki();
+        let service_file = base.join(service_certificate);
+        let service =
+            synod_files::certificates(&service_file).map_err(ClientError::of_file("service certificate"))?[0].to_pki();
         let mut identity = match identity {
             Some(path) => Identity::load_pair(path)?,
             None => Identity::load(&base.join(own.certificate), &base.join(own.key))?,
         };
         identity.pinned_network = read_network_id(&base.join(NETWORK_ID_FILE))?;
-        Ok(Self { service, identity, nodes })
+        Ok(Self { service, service_file: Some(service_file), identity, nodes })
     }
 
     /// Reads only the nodes of the network file at `path`. Its identity need not be usable.

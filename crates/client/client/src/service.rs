@@ -8,6 +8,7 @@ use synod_crypto::rotated::{check_service, is_endorsed};
 use synod_crypto::{Certificate, VerifyingKey, pem};
 use synod_ledger::{ServiceHistory, SignerHistory};
 use synod_types::{NodeId, Time, TxId};
+use tokio::time::sleep;
 
 use crate::{Client, ClientError, LinkError, ReceiptError, Request, Response, Service, now};
 
@@ -29,10 +30,10 @@ pub struct ServiceCertificates {
     text: String,
 }
 
-/// The latest certificates, and the report of each node.
+/// The certificates that most nodes confirm, and the report of each node.
 #[derive(Debug)]
 pub struct ServiceInForce {
-    /// The latest certificates.
+    /// The certificates.
     pub certificates: ServiceCertificates,
     /// The report of each node, in the order of the network file.
     pub nodes: Vec<NodeKeyReport>,
@@ -66,6 +67,12 @@ impl ServiceCertificates {
     /// Whether the text names voters, and so makes verifiers demand their certificate.
     pub fn names_voters(&self) -> bool {
         !self.signers.terms.is_empty()
+    }
+
+    /// Whether `certificate` is that of an earlier key of this service.
+    pub(crate) fn supersedes(&self, certificate: &Certificate) -> bool {
+        let Ok(key) = certificate.verifying_key() else { return false };
+        key != self.history.in_force().key && self.endorsements.iter().any(|one| is_endorsed(one, &key))
     }
 
     fn without_signers(self) -> Self {
@@ -111,17 +118,43 @@ impl ServiceCertificates {
 }
 
 impl Client {
-    /// Fetches the service's current certificate from all nodes, because some may lag, and verifies it from the pinned
-    /// one.
+    /// Fetches the service's certificates from all nodes, and verifies them from the pinned one. Returns those that most nodes
+    /// of the network file confirm, and pins their key.
     ///
     /// # Errors
-    /// If no node responds, a response does not follow from the pinned certificate, or two responses conflict. If a node names
-    /// voters, also unless most nodes of the network file name the same.
+    /// Unless most nodes of the network file give the same response, which follows from the pinned certificate.
     ///
     /// # Panics
     /// If it is not called within a tokio runtime.
     pub async fn service(&self) -> Result<ServiceInForce, ClientError> {
-        latest(self.ask_for_service().await?)
+        let mut answers = self.ask_for_service().await?;
+        for _ in 0..LAG_RETRIES_MAX {
+            if is_unanimous(&answers) {
+                break;
+            }
+            sleep(LAG_PAUSE).await;
+            answers = self.ask_for_service().await?;
+        }
+        self.accept(answers)
+    }
+
+    /// Pins a later key, if most nodes confirm one. Otherwise the pin stays, and the next new connection causes another attempt.
+    pub(crate) async fn update_pin(&self) {
+        let Ok(pinned) = self.pinned_key() else { return };
+        let answers = read_all(self.send_to_all(&self.service_request()).await, &pinned);
+        // These requests have opened connections too.
+        self.pin().take_later_key();
+        drop(self.accept(answers));
+    }
+
+    /// The certificates that most `answers` confirm. Pins their key.
+    fn accept(&self, answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
+        let found = confirmed(answers, self.pin().names_voters())?;
+        if let Err((path, error)) = self.pin().advance(&found.certificates) {
+            (self.options().pin_not_stored)(path, &error);
+        }
+        self.disconnect_if_repinned();
+        Ok(found)
     }
 
     /// Like [`Self::service`], for callers that need only the keys: one response is enough. The text names no voters, so it must
@@ -138,10 +171,8 @@ impl Client {
 
     /// One answer or error for each node of the network file.
     async fn ask_for_service(&self) -> Result<Vec<NodeAnswer>, ClientError> {
-        let pinned = Certificate::from_der(self.pinned().to_vec()).and_then(|certificate| certificate.verifying_key());
-        let pinned =
-            pinned.map_err(|_| ClientError::CertificatesRefused(rustls::Error::General("not on P-256".into())))?;
-        let request = Request { at_least: self.mark(), ..Request::get("/node/service") };
+        let pinned = self.pinned_key()?;
+        let request = self.service_request();
         let mut answers = read_all(self.send_to_all(&request).await, &pinned);
         if answers.iter().all(|(_, answer)| matches!(answer, Err(ClientError::NoNodeAnswered { .. }))) {
             // The nodes may be starting. Once one responds, the others may do so too.
@@ -154,57 +185,80 @@ impl Client {
         Ok(answers)
     }
 
+    fn service_request(&self) -> Request {
+        Request { at_least: self.mark(), ..Request::get("/node/service") }
+    }
+
+    fn pinned_key(&self) -> Result<VerifyingKey, ClientError> {
+        let key = Certificate::from_der(self.pin().certificate().to_vec()).and_then(|pinned| pinned.verifying_key());
+        key.map_err(|_| ClientError::CertificatesRefused(rustls::Error::General("not on P-256".into())))
+    }
+
     /// The verifier for receipts of the pinned key. It asks no node, so it lacks the other keys of [`Self::service`].
     ///
     /// # Errors
     /// If the pinned certificate is not a service certificate.
     pub fn pinned_service(&self) -> Result<Service, ReceiptError> {
-        Service::from_pem(&Certificate::from_der(self.pinned().to_vec())?.to_pem())
+        Service::from_pem(&Certificate::from_der(self.pin().certificate().to_vec())?.to_pem())
     }
 }
 
 /// A node's certificates with the transaction that they reflect.
 type NodeAnswer = (NodeId, Result<(ServiceCertificates, TxId), ClientError>);
 
-/// Like [`latest`], regardless of what the nodes say about the signers.
-fn latest_keys(answers: Vec<NodeAnswer>) -> Result<ServiceCertificates, ClientError> {
-    let keys_alone = |(node, answer): NodeAnswer| (node, answer.map(|(told, at)| (told.without_signers(), at)));
-    Ok(latest(answers.into_iter().map(keys_alone).collect())?.certificates)
+/// The certificates of the nodes that have responded.
+fn told(answers: &[NodeAnswer]) -> Vec<(NodeId, &ServiceCertificates)> {
+    answers.iter().filter_map(|(node, answer)| Some((*node, &answer.as_ref().ok()?.0))).collect()
 }
 
-/// The certificates that all others lead to, with the signers that most nodes name.
-fn latest(answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
-    let known =
-        |(node, answer): &NodeAnswer| answer.as_ref().ok().map(|(certificates, _)| (*node, certificates.clone()));
-    let told: Vec<_> = answers.iter().filter_map(known).collect();
-    let leads = |one: &ServiceCertificates| told.iter().find(|(_, other)| !one.history.follows(&other.history));
-    let newest: Vec<_> = told.iter().filter(|(_, one)| leads(one).is_none()).collect();
-    let Some((first_node, first)) = newest.first() else {
-        return Err(match told.first().and_then(|(_, one)| leads(one)) {
-            Some((node, _)) => {
-                let what =
-                    "service keys that conflict with those of another node: trust neither until the cause is known";
-                ClientError::InvalidResponse { node: *node, what: what.into() }
-            }
-            None => answers.into_iter().find_map(|(_, answer)| answer.err()).unwrap_or(ClientError::NoNodes),
-        });
+fn first_error(answers: Vec<NodeAnswer>) -> ClientError {
+    answers.into_iter().find_map(|(_, answer)| answer.err()).unwrap_or(ClientError::NoNodes)
+}
+
+fn is_unanimous(answers: &[NodeAnswer]) -> bool {
+    told(answers)
+        .array_windows()
+        .all(|[(_, one), (_, next)]| one.history == next.history && one.signers == next.signers)
+}
+
+/// The keys that all other answers lead to, without the signers.
+fn latest_keys(answers: Vec<NodeAnswer>) -> Result<ServiceCertificates, ClientError> {
+    let told = told(&answers);
+    let conflict = |one: &ServiceCertificates| told.iter().find(|(_, other)| !one.history.follows(&other.history));
+    if let Some((_, newest)) = told.iter().find(|(_, one)| conflict(one).is_none()) {
+        return Ok((*newest).clone().without_signers());
+    }
+    let Some(&(node, _)) = told.first().and_then(|(_, one)| conflict(one)) else { return Err(first_error(answers)) };
+    let what = "service keys that conflict with those of another node: trust neither until the cause is known";
+    Err(ClientError::InvalidResponse { node, what: what.into() })
+}
+
+/// The certificates that most nodes of the network file confirm, counting the silent ones.
+///
+/// Every node has the service's key, so a single one could name a key of its own, its own voters, or no voters. A network keeps the
+/// terms of its voters for ever, so certificates without any are false if the pinned file `has_voters`.
+fn confirmed(answers: Vec<NodeAnswer>, has_voters: bool) -> Result<ServiceInForce, ClientError> {
+    let told = told(&answers);
+    let Some(&(node, _)) = told.first() else { return Err(first_error(answers)) };
+    let with_majority = |agree: fn(&ServiceCertificates, &ServiceCertificates) -> bool| {
+        let confirmations = |one: &ServiceCertificates| told.iter().filter(|(_, other)| agree(one, other)).count();
+        told.iter().find(|(_, one)| 2 * confirmations(one) > answers.len()).map(|(_, one)| (*one).clone())
     };
-    // Every node has the service's key, so a single one could name its own voters, or none.
-    let is_cosigned = told.iter().any(|(_, one)| one.names_voters());
-    let counted_nodes = if is_cosigned { answers.len() } else { told.len() };
-    let has_majority = |one: &ServiceCertificates| {
-        2 * told.iter().filter(|(_, other)| other.signers == one.signers).count() > counted_nodes
-    };
-    let certificates = match newest.iter().find(|(_, one)| has_majority(one)) {
-        Some((_, confirmed)) => confirmed.clone(),
-        None if is_cosigned => {
-            let what = "voters that most nodes of the network file do not confirm: try again once these nodes run, \
-                and remove former nodes from that file";
-            return Err(ClientError::InvalidResponse { node: *first_node, what: what.into() });
-        }
+    let mut found = with_majority(|one, other| one.history == other.history && one.signers == other.signers);
+    if found.is_none() && !told.iter().any(|(_, one)| one.names_voters()) {
         // Nodes of release 0.3.0 name no signers, and may be half of the network.
-        None => first.clone().without_signers(),
+        found = with_majority(|one, other| one.history == other.history).map(ServiceCertificates::without_signers);
+    }
+    let Some(certificates) = found else {
+        let what = "service keys or voters that most nodes of the network file do not confirm: try again once these nodes run, \
+            and remove former nodes from that file";
+        return Err(ClientError::InvalidResponse { node, what: what.into() });
     };
+    if has_voters && !certificates.names_voters() {
+        let what =
+            "no voters, although the pinned file names some: check that the network file lists this network's nodes";
+        return Err(ClientError::InvalidResponse { node, what: what.into() });
+    }
     let knows = |(node, answer): NodeAnswer| {
         let answer = answer.map(|(certificates, at)| KnownKey { key: certificates.history.in_force().key.clone(), at });
         NodeKeyReport { node, answer }
@@ -229,6 +283,12 @@ fn read(node: NodeId, response: &Response, pinned: &VerifyingKey) -> Result<(Ser
     read.map_err(|what| ClientError::InvalidResponse { node, what: what.into() })
 }
 
+/// How often nodes are asked again while they differ. Followers learn of a decision a moment after the leader.
+const LAG_RETRIES_MAX: usize = 5;
+
+/// The pause before each such retry.
+const LAG_PAUSE: Duration = Duration::from_millis(200);
+
 #[cfg(test)]
 mod tests {
     use synod_crypto::rotated::endorsement;
@@ -238,6 +298,7 @@ mod tests {
     use synod_types::{Digest, Seqno, View};
 
     use super::*;
+    use crate::pin::ServicePin;
 
     const NOW: Time = Time(1_700_000_000_000_000);
 
@@ -330,25 +391,71 @@ mod tests {
         (node, Err(ClientError::NoNodeAnswered { within: Duration::ZERO, node, source: LinkError::TimedOut }))
     }
 
+    fn by_most(answers: Vec<NodeAnswer>) -> Result<ServiceInForce, ClientError> {
+        confirmed(answers, false)
+    }
+
+    /// The answer of a node to a client that pins the key 1.
+    fn keys_answer(node: u64, current: u8, earlier: &[u8]) -> NodeAnswer {
+        let earlier: Vec<_> = earlier.iter().copied().map(key).collect();
+        let told = text(&key(current), &earlier);
+        let certificates = ServiceCertificates::read(told.as_bytes(), key(1).verifying_key(), NOW).unwrap();
+        (NodeId(node), Ok((certificates, txid(node))))
+    }
+
+    #[test]
+    fn one_node_cannot_hide_the_voters() {
+        assert!(by_most(vec![answer(1, None, 1), silent(2), silent(3)]).is_err());
+        assert!(by_most(vec![answer(1, None, 1), answer(2, None, 1), silent(3)]).is_ok());
+        assert!(confirmed(vec![answer(1, None, 1)], true).is_err());
+    }
+
+    #[test]
+    fn one_node_can_neither_choose_nor_block_the_key() {
+        for (current, earlier) in [(1, &[][..]), (9, &[1]), (9, &[2, 1])] {
+            let liar = || keys_answer(1, current, earlier);
+            let found = by_most(vec![liar(), keys_answer(2, 2, &[1]), keys_answer(3, 2, &[1])]).unwrap();
+            assert_eq!(&found.certificates.history.in_force().key, key(2).verifying_key());
+            assert!(by_most(vec![liar(), keys_answer(2, 2, &[1]), silent(3)]).is_err());
+        }
+    }
+
+    #[test]
+    fn the_pin_and_its_file_only_move_forward() {
+        let [first, second, third] = [(1, &[][..]), (2, &[1]), (3, &[2, 1])]
+            .map(|(current, earlier)| keys_answer(1, current, earlier).1.unwrap().0);
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("service.crt");
+        std::fs::write(&file, first.to_pem()).unwrap();
+        let [pin, slower] = [(); 2].map(|()| ServicePin::new(first.certificate.to_pki(), Some(file.clone())));
+
+        pin.advance(&third).unwrap();
+        pin.advance(&second).unwrap();
+        slower.advance(&second).unwrap();
+        assert_eq!((pin.certificate(), pin.generation()), (third.certificate.to_pki(), 1));
+        assert_eq!(slower.certificate(), second.certificate.to_pki());
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), third.to_pem());
+        assert_eq!(std::fs::read_to_string(dir.path().join("service.crt.before-2.20")).unwrap(), first.to_pem());
+    }
+
     #[test]
     fn one_node_cannot_name_its_own_signers() {
         for (voters, node_key) in [(Some(6), 1), (None, 1), (Some(7), 2)] {
-            let found = latest(vec![answer(1, voters, node_key), answer(2, Some(7), 1), answer(3, Some(7), 1)]);
+            let found = by_most(vec![answer(1, voters, node_key), answer(2, Some(7), 1), answer(3, Some(7), 1)]);
             let signers = found.unwrap().certificates.signers;
             assert_eq!((signers.terms[0].cosigners.0, signers.first_node_keys[0].0), ([7; 32], [1; 32]));
-            assert!(latest(vec![answer(1, voters, node_key), answer(2, Some(7), 1)]).is_err());
+            assert!(by_most(vec![answer(1, voters, node_key), answer(2, Some(7), 1)]).is_err());
         }
     }
 
     #[test]
     fn voters_need_most_of_the_listed_nodes_but_keys_do_not() {
         let one_of_three = || vec![answer(1, Some(6), 1), silent(2), silent(3)];
-        assert!(latest(one_of_three()).is_err());
+        assert!(by_most(one_of_three()).is_err());
         assert!(!latest_keys(one_of_three()).unwrap().to_pem().contains(SignerHistory::PEM_LABEL));
-        assert!(latest(vec![answer(1, Some(6), 1)]).unwrap().certificates.names_voters());
+        assert!(by_most(vec![answer(1, Some(6), 1)]).unwrap().certificates.names_voters());
 
-        assert!(latest(vec![answer(1, None, 1), silent(2), silent(3)]).is_ok());
-        let disputed = latest(vec![answer(1, None, 1), answer(2, None, 2)]).unwrap();
+        let disputed = by_most(vec![answer(1, None, 1), answer(2, None, 2)]).unwrap();
         assert!(!disputed.certificates.to_pem().contains(SignerHistory::PEM_LABEL));
     }
 
@@ -364,25 +471,15 @@ mod tests {
 
     #[test]
     fn the_latest_key_wins_over_lagging_and_silent_nodes() {
-        let pinned = key(1);
-        let told = |node, key: &ServiceKey, by: &[ServiceKey], at| {
-            let certificates =
-                ServiceCertificates::read(text(key, by).as_bytes(), pinned.verifying_key(), NOW).unwrap();
-            (NodeId(node), Ok((certificates, txid(at))))
-        };
-        let first = || told(1, &key(1), &[], 9);
-        let second = || told(2, &key(2), &[key(1)], 15);
-        let third = || told(3, &key(3), &[key(2), key(1)], 21);
-        let found = latest(vec![first(), second(), third(), silent(4)]).unwrap();
-        assert_eq!(found.certificates.certificate.verifying_key().as_ref(), Ok(key(3).verifying_key()));
-        let knows: Vec<_> = found.nodes.iter().map(|one| one.answer.as_ref().ok().map(|known| known.at)).collect();
-        assert_eq!(knows, [Some(txid(9)), Some(txid(15)), Some(txid(21)), None]);
-        assert!(!latest(vec![first(), silent(2)]).unwrap().certificates.is_new);
+        let first = || keys_answer(1, 1, &[]);
+        let second = || keys_answer(2, 2, &[1]);
+        let found = latest_keys(vec![first(), second(), keys_answer(3, 3, &[2, 1]), silent(4)]).unwrap();
+        assert_eq!(found.certificate.verifying_key().as_ref(), Ok(key(3).verifying_key()));
+        assert!(!latest_keys(vec![first(), silent(2)]).unwrap().is_new);
 
         // The holder of the first key creates a conflicting second one.
-        let forged = told(3, &key(9), &[key(1)], 99);
-        let refused = latest(vec![first(), second(), forged]).unwrap_err();
+        let refused = latest_keys(vec![first(), second(), keys_answer(3, 9, &[1])]).unwrap_err();
         assert!(matches!(refused, ClientError::InvalidResponse { .. }), "{refused}");
-        assert!(matches!(latest(vec![silent(1), silent(2)]), Err(ClientError::NoNodeAnswered { .. })));
+        assert!(matches!(latest_keys(vec![silent(1), silent(2)]), Err(ClientError::NoNodeAnswered { .. })));
     }
 }

@@ -14,6 +14,7 @@ use rustls::{ClientConfig, Error, RootCertStore, version};
 use rustls_pki_types::{CertificateDer, UnixTime};
 use synod_tls::{CertificatePolicy, Verifier, hybrid_provider};
 
+use crate::pin::ServicePin;
 use crate::{ClientError, Identity};
 
 /// The TLS settings for `identity` and the service with the certificate `service`.
@@ -21,12 +22,19 @@ use crate::{ClientError, Identity};
 /// # Errors
 /// If the service's certificate is not a valid trust anchor, or the identity's key does not match its certificate.
 pub fn tls_config(service: &CertificateDer<'_>, identity: &Identity) -> Result<Arc<ClientConfig>, ClientError> {
-    build(service, identity.certified_key()?).map(Arc::new).map_err(ClientError::CertificatesRefused)
+    pinned_config(&Arc::new(ServicePin::new(service.clone().into_owned(), None)), identity)
 }
 
-fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig, Error> {
+/// Like [`tls_config`]. Each handshake uses the certificate that `pin` has at that time.
+pub(crate) fn pinned_config(pin: &Arc<ServicePin>, identity: &Identity) -> Result<Arc<ClientConfig>, ClientError> {
+    build(pin, identity.certified_key()?).map(Arc::new).map_err(ClientError::CertificatesRefused)
+}
+
+fn build(pin: &Arc<ServicePin>, key: CertifiedKey) -> Result<ClientConfig, Error> {
+    // An unusable certificate is an error of the settings, and not of a handshake.
+    roots(pin)?;
     let provider = hybrid_provider();
-    let policy = ServicePin::new(service, Arc::clone(&provider))?;
+    let policy = PinPolicy { pin: Arc::clone(pin), provider: Arc::clone(&provider) };
     let verifier = Verifier { provider: Arc::clone(&provider), policy };
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
@@ -38,32 +46,36 @@ fn build(service: &CertificateDer<'_>, key: CertifiedKey) -> Result<ClientConfig
     Ok(config)
 }
 
-/// Checks that `service` has issued a node's `certificates`, as in a handshake.
-pub(crate) fn verify_node(service: &CertificateDer<'_>, certificates: &[bytes::Bytes]) -> Result<(), Error> {
+/// Checks that the pinned service has issued a node's `certificates`, as in a handshake.
+pub(crate) fn verify_node(pin: &Arc<ServicePin>, certificates: &[bytes::Bytes]) -> Result<(), Error> {
     let certificates: Vec<_> = certificates.iter().map(|der| CertificateDer::from_slice(der)).collect();
     let (own, between) = certificates.split_first().ok_or(Error::NoCertificatesPresented)?;
-    ServicePin::new(service, hybrid_provider())?.verify(own, between, UnixTime::now())
+    PinPolicy { pin: Arc::clone(pin), provider: hybrid_provider() }.verify(own, between, UnixTime::now())
 }
 
 /// Accepts certificates that the service signed, with any server name.
 #[derive(Debug)]
-struct ServicePin {
-    roots: RootCertStore,
+struct PinPolicy {
+    pin: Arc<ServicePin>,
     provider: Arc<CryptoProvider>,
 }
 
-impl ServicePin {
-    fn new(service: &CertificateDer<'_>, provider: Arc<CryptoProvider>) -> Result<Self, Error> {
-        let mut roots = RootCertStore::empty();
-        roots.add(service.clone().into_owned())?;
-        Ok(Self { roots, provider })
-    }
-}
-
-impl CertificatePolicy for ServicePin {
+impl CertificatePolicy for PinPolicy {
     fn verify(&self, node: &CertificateDer<'_>, between: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
         let node = ParsedCertificate::try_from(node)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&node, &self.roots, between, now, algorithms)
+        let roots = roots(&self.pin)?;
+        if verify_server_cert_signed_by_trust_anchor(&node, &roots, &[], now, algorithms).is_ok() {
+            return Ok(());
+        }
+        verify_server_cert_signed_by_trust_anchor(&node, &roots, between, now, algorithms)?;
+        self.pin.note_later_key();
+        Ok(())
     }
+}
+
+fn roots(pin: &ServicePin) -> Result<RootCertStore, Error> {
+    let mut roots = RootCertStore::empty();
+    roots.add(pin.certificate())?;
+    Ok(roots)
 }

@@ -49,6 +49,15 @@ impl Client {
     /// # Errors
     /// If no node responds in time, or no node passes [attestation](Self::require).
     pub async fn send(&self, request: Request) -> Result<Response, ClientError> {
+        self.disconnect_if_repinned();
+        let answer = self.send_with_notice(request).await;
+        if answer.is_ok() && self.pin().take_later_key() {
+            Box::pin(self.update_pin()).await;
+        }
+        answer
+    }
+
+    async fn send_with_notice(&self, request: Request) -> Result<Response, ClientError> {
         let (retry_for, still_waiting) = (self.retry_for(), self.inner.options.still_waiting);
         let answer = self.send_by(request, Instant::now() + retry_for);
         let Some(still_waiting) = still_waiting else { return answer.await };

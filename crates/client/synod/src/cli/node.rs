@@ -50,12 +50,11 @@ pub enum NodeCommand {
     AuditorKey(NodeAuditorKeyArgs),
     /// Show the service's current certificate, verified from the pinned one.
     ///
-    /// Members may replace the service's key (proposal action rotate_service_identity). Clients that pin the old
-    /// certificate continue to work, because nodes prove that the old key endorses the new one. Receipts of later
-    /// transactions, however, need the new certificate. The command asks all nodes, because some may lag, and prints
-    /// the latest certificate in PEM, followed by its endorsements and the history of keys. Every option and file that
-    /// expects the service's certificate accepts this output. If the pinned key may have been stolen, compare the
-    /// digest with the output of synod ledger verify, because the holder of a stolen key can impersonate a node. With
+    /// The service's key changes when an operator leaves, and when members vote for rotate_service_identity. Receipts of
+    /// later transactions need the new certificate. The command prints the certificate that most nodes of the network
+    /// file confirm, in PEM, followed by its endorsements and the history of keys. Every option and file that expects
+    /// the service's certificate accepts this output. Like other commands, it also stores a new key in the file that
+    /// the network file names. With
     /// --json: {"service_digest", "pinned_digest", "rotated": true if the two differ, "certificate": PEM,
     /// "endorsements": [PEM], "keys": [{"digest", "after", "until": transactions}], "nodes": [{"id", "service_digest",
     /// "at": transaction}]}.

@@ -303,7 +303,7 @@ fn transaction_decided(notary: &str, group: &str, transaction: &str) -> Vec<Stat
 fn refused(error: ReceiptError) -> Failure {
     let hint = match error {
         ReceiptError::Receipt(ReceiptRefused::OtherService) => {
-            "if members replaced the service's key, set --service to the output of synod node service --out, which lists earlier keys \
+            "if the service has a new key, run synod node service --out FILE, and set --service to that file, which lists earlier keys \
             too; for a receipt from before synod migrate, set it to old-service.crt. Otherwise, the receipt is from another network: do not rely on it"
         }
         ReceiptError::Receipt(ReceiptRefused::KeyNotInForce { .. }) => {

@@ -16,7 +16,7 @@ use crate::overwrite::replace_older;
 /// Prints the service's current certificate, or writes it to a file.
 ///
 /// # Errors
-/// If no node responds, or the certificate does not follow from the pinned one, or the nodes hide the voters.
+/// Unless most nodes confirm a certificate that follows from the pinned one, or if the nodes hide the voters.
 pub async fn service(args: NodeServiceArgs, json: bool) -> Result<(), Failure> {
     let network = args.network.load()?;
     let hint = "set the service's certificate in the network file";
@@ -24,7 +24,7 @@ pub async fn service(args: NodeServiceArgs, json: bool) -> Result<(), Failure> {
     let found = Client::with_options(network, output::client_options())?.service().await?;
     let certificates = &found.certificates;
     if !certificates.names_voters() {
-        check_no_voters_are_known(&args.network.network, args.out.as_deref())?;
+        check_no_voters_are_known(args.out.as_deref())?;
     }
     if let Some(path) = &args.out {
         let is_older = |old: &[u8]| {
@@ -52,13 +52,12 @@ pub async fn service(args: NodeServiceArgs, json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A network keeps the terms of its voters for ever. So if the pinned file or the one to replace has any, a response without is false.
-fn check_no_voters_are_known(network_file: &Path, out: Option<&Path>) -> Result<(), Failure> {
-    let pinned = receipt::service(None, Some(network_file)).ok();
+/// A network keeps the terms of its voters for ever. So if the file to replace has any, a response without is false.
+fn check_no_voters_are_known(out: Option<&Path>) -> Result<(), Failure> {
     let replaced = out.filter(|path| path.is_file()).and_then(|path| receipt::service(Some(path), None).ok());
-    if pinned.iter().chain(&replaced).any(|service| !service.signers().terms.is_empty()) {
-        let what = "the responding nodes name no voters, although the pinned file or the one to replace does";
-        let hint = "nothing was written; check that both files are of this network, and try again once most nodes run";
+    if replaced.is_some_and(|service| !service.signers().terms.is_empty()) {
+        let what = "the responding nodes name no voters, although the file to replace does";
+        let hint = "nothing was written; check that this file is of this network, and try again once most nodes run";
         return Err(Failure::new(what, hint));
     }
     Ok(())
@@ -70,7 +69,7 @@ fn line(said: &NodeKeyReport, found: &ServiceInForce) -> String {
         Ok(known) if known.key == found.certificates.history.in_force().key => {
             format!("node {node} confirms this at {}", known.at)
         }
-        Ok(known) => format!("node {node} at {} only knows an earlier key", known.at),
+        Ok(known) => format!("node {node} at {} names another key", known.at),
         Err(error) => format!("node {node} did not respond: {error}"),
     }
 }
@@ -111,8 +110,8 @@ mod tests {
         let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/certified-vectors.json");
         let vectors: Value = serde_json::from_slice(&fs::read(vectors).unwrap()).unwrap();
         let dir = tempfile::tempdir().unwrap();
-        let (network_file, out) = (dir.path().join("network.json"), dir.path().join("voters.crt"));
-        let is_refused = || check_no_voters_are_known(&network_file, Some(out.as_path())).is_err();
+        let out = dir.path().join("voters.crt");
+        let is_refused = || check_no_voters_are_known(Some(out.as_path())).is_err();
         assert!(!is_refused());
         fs::write(&out, vectors["service"].as_str().unwrap()).unwrap();
         assert!(!is_refused());

@@ -34,7 +34,7 @@ fn nodes_join_lead_and_leave_by_vote() {
     let removal = sandbox.dir.join("remove.toml");
     fs::write(&removal, "[[action]]\naction = 'remove_node'\nnode = 1\n").expect("a file can be written");
     decide(&sandbox.dir, &removal);
-    wait_until("the removed node knows its removal", || role(&sandbox, 1).filter(|role| role == "removed"));
+    wait_until("the removed node knows its removal", || knows_its_removal(&sandbox, 1).then_some(()));
     let mut at_1 = sandbox.client(0);
     for refused in [at_1.put("/app/log/3", "after the removal"), at_1.get("/app/log/1")] {
         let refused = refused.expect("it answers");
@@ -113,7 +113,7 @@ fn membership_changes_under_load_lose_nothing() {
     let removal = sandbox.dir.join("remove.toml");
     fs::write(&removal, format!("[[action]]\naction = 'remove_node'\nnode = {out}\n")).expect("a file can be written");
     decide(&sandbox.dir, &removal);
-    wait_until("the leader knows that it is removed", || role(&sandbox, out).filter(|role| role == "removed"));
+    wait_until("the leader knows that it is removed", || knows_its_removal(&sandbox, out).then_some(()));
     written(200);
 
     let acknowledged = load.stop();
@@ -134,7 +134,7 @@ fn nodes_removed_while_offline_learn_it_on_restart() {
     let removal = sandbox.dir.join("remove.toml");
     fs::write(&removal, "[[action]]\naction = 'remove_node'\nnode = 1\n").expect("a file can be written");
     decide(&sandbox.dir, &removal);
-    wait_until("the network continues without it", || role(&sandbox, 1).filter(|role| role == "removed"));
+    wait_until("the network continues without it", || knows_its_removal(&sandbox, 1).then_some(()));
 
     let node = status(&sandbox).into_iter().find(|node| node.id == 1).expect("the sandbox runs it");
     fs::rename(&ledger, sandbox.dir.join("newer")).expect("a folder can be renamed");
@@ -179,6 +179,12 @@ fn agree(sandbox: &Sandbox) -> bool {
 
 fn role(sandbox: &Sandbox, id: u64) -> Option<String> {
     status(sandbox).into_iter().find(|node| node.id == id)?.role
+}
+
+/// Asks without a pin. Commands refuse the node once they have pinned the key that follows its removal.
+fn knows_its_removal(sandbox: &Sandbox, id: u64) -> bool {
+    let status = Client::connect(&address_of(sandbox, id), &sandbox.identity).and_then(|mut it| it.get("/node/status"));
+    status.is_ok_and(|status| status.text().contains(r#""role":"removed""#))
 }
 
 /// Reads at one node, once it has `at_least`.

@@ -10,7 +10,7 @@ use synod_e2e::{Finished, Sandbox, decide, join_node, run, status, wait_until};
 #[test]
 fn clients_and_audits_follow_a_service_key_rotation() {
     let sandbox = Sandbox::start();
-    let old = sandbox.dir.join("service.crt");
+    let old = copy_of_pin(&sandbox);
     let mut early = sandbox.client(0);
     let before = sandbox.put(1, "before");
     let before = receipt(&sandbox, &before, "before.cose");
@@ -61,16 +61,52 @@ fn clients_and_audits_follow_a_service_key_rotation() {
     let last = receipt(&sandbox, &sandbox.put(7, "under the third key"), "last.cose");
     verify(&last, &second).succeeded();
     assert_eq!(verify(&last, &first).status, 1);
+    let unchanged = sandbox.dir.join("unchanged.crt");
+    fs::copy(&first, &unchanged).expect("a file can be copied");
     let by_first = service(&sandbox, &["--nodes", &pinned]).json();
     assert_eq!(by_first["rotated"], true, "the first new key endorses the second");
     assert_eq!(by_first["endorsements"].as_array().map(Vec::len), Some(2));
-    for pinned in [&old, &first, &second] {
+    for pinned in [&old, &unchanged, &second] {
         let seen = openssl(&sandbox, pinned);
         assert!(seen.stdout.contains("Verify return code: 0 (ok)"), "{}: {}", pinned.display(), seen.stdout);
     }
     let key = auditor_key(&sandbox, "after.key");
     let stopped = sandbox.stop();
     check_ledgers(&stopped.dir, &key, 1..=4);
+}
+
+/// No member asks for the rotation, and no client for the new certificate.
+#[test]
+fn clients_refuse_the_key_of_a_removed_operator() {
+    let sandbox = Sandbox::start();
+    let old = copy_of_pin(&sandbox);
+    let pinned = sandbox.dir.join("service.crt");
+    let before = receipt(&sandbox, &sandbox.put(1, "before"), "before.cose");
+
+    sandbox.decide("action = 'remove_node'\nnode = 3\n");
+    wait_until("an ordinary command has stored the new key", || {
+        sandbox.put(2, "meanwhile");
+        (fs::read(&pinned).unwrap() != fs::read(&old).unwrap()).then_some(())
+    });
+    let after = receipt(&sandbox, &sandbox.put(3, "after"), "after.cose");
+    verify(&before, &pinned).succeeded();
+    verify(&after, &pinned).succeeded();
+    let outdated = verify(&after, &old);
+    assert_eq!(outdated.status, 1);
+    assert!(outdated.stderr.contains("synod node service --out"), "{}", outdated.stderr);
+
+    // The removed node still runs, and presents the old key.
+    assert_eq!(sandbox.client(2).get("/node/status").expect("it answers").status, 200);
+    let statuses = sandbox.synod(&["node", "status"]);
+    assert!(statuses.stderr.contains("node 3") && statuses.stderr.contains("certificate"), "{}", statuses.stderr);
+    assert_eq!(status(&sandbox).into_iter().find(|node| node.id == 3).expect("it is listed").role, None);
+}
+
+/// The service's file of a verifier that never connects.
+fn copy_of_pin(sandbox: &Sandbox) -> PathBuf {
+    let copy = sandbox.dir.join("old.crt");
+    fs::copy(sandbox.dir.join("service.crt"), &copy).expect("a file can be copied");
+    copy
 }
 
 /// Members decide; waits until nodes report another key.
@@ -80,8 +116,7 @@ pub fn rotate(sandbox: &Sandbox) {
     let proposal = sandbox.dir.join("rotate.toml");
     fs::write(&proposal, "[[action]]\naction = 'rotate_service_identity'\n").expect("a file can be written");
     decide(&sandbox.dir, &proposal);
-    // All nodes are asked, and the one that answered the ballot knows.
-    assert_ne!(digest(), before);
+    wait_until("most nodes have the new key", || (digest() != before).then_some(()));
 }
 
 /// `synod node service --json` with more arguments.

@@ -109,6 +109,7 @@ impl World {
         });
         Network {
             service: self.service.certificate(),
+            service_file: None,
             identity: Identity::new(vec![certificate], key),
             nodes: nodes.collect(),
         }

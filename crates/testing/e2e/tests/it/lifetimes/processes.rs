@@ -97,9 +97,10 @@ impl<'a> Processes<'a> {
         for (node, machine) in self.listed_machines() {
             nodes.push(json!({"id": node, "url": format!("https://{}", machine.client_address())}));
         }
+        // Commands advance this pin. The first service key endorses all later ones, whichever rotations a recovery loses.
+        self.synod.write("pinned.crt", self.synod.read("net/service.crt"));
         let file = json!({
-            // The first service key endorses all later ones, whichever rotations a recovery loses.
-            "service_certificate": "net/service.crt",
+            "service_certificate": "pinned.crt",
             "identity": {"certificate": certificate(member), "key": key_file(member)},
             "nodes": nodes,
         });

@@ -38,7 +38,11 @@ impl Processes<'_> {
         self.synod.write("receipt.bin", receipt);
         let mut verify = vec!["receipt", "verify", "receipt.bin", "--service", SERVICE_KEYS];
         verify.extend(options.iter().map(String::as_str));
-        let verified = self.synod.json(&verify)?;
+        let verified = self.synod.json(&verify).or_else(|_| {
+            // The key rotates by itself, a moment after an operator has left.
+            self.hand_out_service_keys()?;
+            self.synod.json(&verify)
+        })?;
         if verified["txid"] != record.txid.to_string() || verified["claims"] != claims_digest(record).to_hex() {
             return violated("no ID names two things", format!("{verified} is not {record:?}"));
         }
