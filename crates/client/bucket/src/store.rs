@@ -159,7 +159,8 @@ impl Store {
                 && name.len() < FRAME_BYTES_MAX / 2
             {
                 deadline.listed(Instant::now());
-                send(Frame::Entry(name.to_owned(), object.size));
+                let written_at = u64::try_from(object.last_modified.timestamp()).unwrap_or(0);
+                send(Frame::Entry(name.to_owned(), object.size, written_at));
             }
         }
         Ok(())

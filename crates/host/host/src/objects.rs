@@ -35,4 +35,12 @@ pub trait Objects: fmt::Debug + Send + Sync {
     /// # Errors
     /// As [`Self::put`].
     fn list(&self, folder: &str) -> io::Result<Vec<(String, u64)>>;
+
+    /// The names of the objects that may have been written since `time`, in seconds since 1970. A storage without a clock names all.
+    ///
+    /// # Errors
+    /// As [`Self::put`].
+    fn written_since(&self, _time: u64) -> io::Result<Vec<String>> {
+        Ok(self.list("")?.into_iter().map(|(name, _)| name).collect())
+    }
 }

@@ -134,18 +134,29 @@ impl Objects for Bucket {
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<(String, u64)>> {
+        self.list_since(folder, 0)
+    }
+
+    fn written_since(&self, time: u64) -> io::Result<Vec<String>> {
+        Ok(self.list_since("", time)?.into_iter().map(|(name, _)| name).collect())
+    }
+}
+
+impl Bucket {
+    /// The names and the sizes of the objects in `folder` that were written since `time`.
+    fn list_since(&self, folder: &str, time: u64) -> io::Result<Vec<(String, u64)>> {
         let folder = folder.trim_end_matches('/');
         let start = if folder.is_empty() { String::new() } else { checked(folder)? + "/" };
         let mut entries = Vec::new();
         let mut listed_bytes = 0;
         self.call(Bytes::new(), Frame::List(folder.to_owned()), |frame| {
-            let Frame::Entry(name, size) = frame else { return Verdict::Unexpected };
+            let Frame::Entry(name, size, written_at) = frame else { return Verdict::Unexpected };
             listed_bytes += name.len() + size_of::<(String, u64)>();
             if listed_bytes > LISTING_BYTES_MAX || !name.starts_with(&start) {
                 return Verdict::Unexpected;
             }
             // Other programs may have stored objects under names that no call accepts.
-            if is_name(&name) {
+            if is_name(&name) && written_at >= time {
                 entries.push((name, size));
             }
             Verdict::Expected
@@ -214,7 +225,7 @@ mod tests {
         for (answer, expected) in [
             (encoded(&[data("ab"), data("cd"), Frame::Done]), Ok("abcd")),
             (encoded(&[data("ab"), data("cde"), Frame::Done]), Err("invalid answer")),
-            (encoded(&[Frame::Entry("a".into(), 1), Frame::Done]), Err("invalid answer")),
+            (encoded(&[Frame::Entry("a".into(), 1, 0), Frame::Done]), Err("invalid answer")),
             (encoded(&[data("ab")]), Err("has ended")),
             (vec![255; 13], Err("too long")),
         ] {
@@ -229,7 +240,7 @@ mod tests {
 
     #[test]
     fn listed_names_stay_inside_their_folder() {
-        let entry = |name: &str| Frame::Entry(name.into(), 1);
+        let entry = |name: &str| Frame::Entry(name.into(), 1, 0);
         let folder = tempfile::tempdir().unwrap();
         let answer = encoded(&[entry("a/../../key"), entry("a/b"), entry("a/\n"), Frame::Done]);
         assert_eq!(answering(folder.path(), &answer).list("a").unwrap(), [("a/b".to_owned(), 1)]);

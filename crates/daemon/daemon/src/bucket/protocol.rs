@@ -36,8 +36,8 @@ pub enum Frame {
     Delete(String),
     /// Lists a folder.
     List(String),
-    /// The name and the size of a listed object.
-    Entry(String, u64),
+    /// The name and the size of a listed object, and when it was written, in seconds since 1970.
+    Entry(String, u64, u64),
     /// The call has succeeded.
     Done,
     /// The call has failed, for this reason.
@@ -56,7 +56,7 @@ impl Frame {
             Self::Get(name, range) => (GET, vec![range.start, range.end], name.as_bytes()),
             Self::Delete(name) => (DELETE, vec![], name.as_bytes()),
             Self::List(folder) => (LIST, vec![], folder.as_bytes()),
-            Self::Entry(name, size) => (ENTRY, vec![*size], name.as_bytes()),
+            Self::Entry(name, size, written_at) => (ENTRY, vec![*size, *written_at], name.as_bytes()),
             Self::Done => (DONE, vec![], &[][..]),
             Self::Failed(kind, reason) => {
                 let code = ERROR_KINDS.iter().position(|known| known == kind).unwrap_or(0);
@@ -109,7 +109,8 @@ impl Frame {
             LIST => Self::List(text(&body)),
             ENTRY => {
                 let size = number(&mut body)?;
-                Self::Entry(text(&body), size)
+                let written_at = number(&mut body)?;
+                Self::Entry(text(&body), size, written_at)
             }
             DONE => Self::Done,
             FAILED => {
@@ -179,7 +180,7 @@ mod tests {
             Frame::Get("a".into(), 3..u64::MAX),
             Frame::Delete("a".into()),
             Frame::List(String::new()),
-            Frame::Entry("a".into(), 9),
+            Frame::Entry("a".into(), 9, 5),
             Frame::Done,
             Frame::Failed(ErrorKind::NotFound, "no such object".into()),
         ] {
