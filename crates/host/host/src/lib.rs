@@ -83,5 +83,5 @@ pub use quarantine::{lift as lift_quarantine, quarantined_since};
 pub use sealed::Kind as SealedKind;
 pub use sealed::copy::{FilePart, files_in, parts_of};
 pub use sealed::directory::temporary_history;
-pub use sealed::payloads::{FOLDER as PAYLOADS_FOLDER, remove_payload, stored_payloads};
+pub use sealed::payloads::{FOLDER as PAYLOADS_FOLDER, received_payloads, remove_payload, stored_payloads};
 pub use vote::has_vote;

@@ -4,8 +4,11 @@
 //!
 //! `remove` deletes a payload on purpose, and [records that](deletions) for backups. `discard` drops a damaged, half-written or foreign file,
 //! of which a backup must keep its copy.
+//!
+//! `received-payloads.txt` lists each payload that the node has ever stored. With it, a backup tells a loss from a content that was never sent.
 
 pub(super) mod deletions;
+mod lists;
 mod names;
 
 use std::collections::BTreeSet;
@@ -41,7 +44,21 @@ impl PayloadDirectory {
         let files = Self::unopened(ledger, fsync, reserve_mib);
         let paths = fs::read_dir(&files.directory).into_iter().flatten().flatten().map(|entry| entry.path());
         paths.filter(|path| path.extension().is_some_and(|end| end == INCOMPLETE)).for_each(|path| remove(&path));
+        if let Err(error) = files.record_unlisted() {
+            tracing::warn!(%error, "cannot record the stored payloads, so a new backup may not notice their loss");
+        }
         files
+    }
+
+    /// Records the files from an earlier release, from a recovery, or from a crash just after their completion.
+    fn record_unlisted(&self) -> io::Result<()> {
+        let mut unlisted = self.list()?.danger_unchecked("the host has listed its own files");
+        let received = received_payloads(&self.ledger)?;
+        unlisted.retain(|id| !received.contains(id));
+        if unlisted.is_empty() {
+            return Ok(());
+        }
+        lists::append(&self.ledger, RECEIVED, unlisted, self.fsync)
     }
 
     /// Like [`Self::open`], but leaves the incomplete files of a running node alone.
@@ -80,6 +97,16 @@ pub fn stored_payloads(ledger: &Path) -> io::Result<BTreeSet<u64>> {
     let ids = PayloadDirectory::unopened(ledger, Fsync::Always, None).list()?;
     Ok(ids.danger_unchecked("the host has listed its own files").into_iter().collect())
 }
+
+/// The IDs of the payloads that the node with the directory `ledger` has ever stored. The node may be running.
+///
+/// # Errors
+/// If their list is unreadable.
+pub fn received_payloads(ledger: &Path) -> io::Result<BTreeSet<u64>> {
+    lists::read(ledger, RECEIVED)
+}
+
+const RECEIVED: &str = "received-payloads.txt";
 
 /// Removes a file of [`stored_payloads`] durably, and records that for backups.
 ///
@@ -121,7 +148,8 @@ impl SealedFiles for PayloadDirectory {
         let path = self.incomplete(id);
         sync::file(&File::open(&path)?, &path, self.fsync).map_err(io::Error::other)?;
         fs::rename(path, self.path(id))?;
-        sync::directory(&self.directory, self.fsync).map_err(io::Error::other)
+        sync::directory(&self.directory, self.fsync).map_err(io::Error::other)?;
+        lists::append(&self.ledger, RECEIVED, [id], self.fsync)
     }
 
     fn read(&self, id: u64, offset: u64, size: usize) -> io::Result<Untrusted<Bytes>> {
@@ -168,6 +196,19 @@ mod tests {
         sync::safe::lose_power(&files.directory);
         assert_eq!((list(), fs::read_dir(&files.directory).unwrap().count()), (vec![7], 1));
         assert_eq!(files.read(7, 0, 8).unwrap().check(Ok::<_, io::Error>).unwrap(), "complete");
+    }
+
+    #[test]
+    fn a_lost_payload_stays_recorded_as_received() {
+        let ledger = tempfile::tempdir().unwrap();
+        fs::create_dir(ledger.path().join(FOLDER)).unwrap();
+        fs::write(ledger.path().join(FOLDER).join(file_name(1)), "from an earlier release").unwrap();
+        let files = PayloadDirectory::open(ledger.path(), Fsync::Always, Some(0));
+        files.append(2, b"complete").unwrap();
+        files.complete(2).unwrap();
+        files.append(3, b"incomplete").unwrap();
+        fs::remove_dir_all(&files.directory).unwrap();
+        assert_eq!(received_payloads(ledger.path()).unwrap(), [1, 2].into());
     }
 
     #[test]

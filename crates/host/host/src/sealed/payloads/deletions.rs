@@ -3,19 +3,17 @@
 //! A backup has no keys, so only this record lets it tell a deletion from a loss.
 //!
 //! ```text
-//! deleted-payloads.txt      the name of each payload's file, after a line break
+//! deleted-payloads.txt      a list of payloads
 //! deleted-payloads.old.txt  the same for earlier deletions
 //! ```
-//! A crash may cut the last name short. It then lacks its suffix, so it cannot pass for the name of another payload.
 
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
+use std::fs;
+use std::io;
 use std::path::Path;
 
-use super::names::{file_name, id_in};
-use crate::sync::{self, Fsync};
+use super::lists;
+use crate::sync::Fsync;
 
 /// Adds a payload to the record in the directory `ledger`, and syncs it.
 pub(super) fn record(ledger: &Path, id: u64, fsync: Fsync) -> io::Result<()> {
@@ -23,35 +21,14 @@ pub(super) fn record(ledger: &Path, id: u64, fsync: Fsync) -> io::Result<()> {
     if fs::metadata(&path).is_ok_and(|metadata| metadata.len() >= FILE_BYTES_MAX) {
         fs::rename(&path, ledger.join(EARLIER))?;
     }
-    let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
-    let metadata = file.metadata()?;
-    let is_new = metadata.len() == 0;
-    if is_new && metadata.uid() == ROOT {
-        // Root may run `synod payload prune`, and the node must still be able to append.
-        let owner = fs::metadata(ledger)?;
-        if let Err(error) = fchown(&file, Some(owner.uid()), Some(owner.gid())) {
-            tracing::warn!(file = %path.display(), %error, "cannot give a file to the owner of the ledger");
-        }
-    }
-    file.write_all(format!("\n{}", file_name(id)).as_bytes())?;
-    sync::data(&file, &path, fsync).map_err(io::Error::other)?;
-    if is_new {
-        sync::directory(ledger, fsync).map_err(io::Error::other)?;
-    }
-    Ok(())
+    lists::append(ledger, CURRENT, [id], fsync)
 }
 
 /// The recorded payloads. The node may be running.
 pub fn read(ledger: &Path) -> io::Result<BTreeSet<u64>> {
-    let mut ids = BTreeSet::new();
     // In this order, a file that is renamed meanwhile is read twice, and never missed.
-    for name in [CURRENT, EARLIER] {
-        match fs::read(ledger.join(name)) {
-            Ok(bytes) => ids.extend(String::from_utf8_lossy(&bytes).lines().filter_map(id_in)),
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => return Err(io::Error::new(error.kind(), format!("{name}: {error}"))),
-        }
-    }
+    let mut ids = lists::read(ledger, CURRENT)?;
+    ids.extend(lists::read(ledger, EARLIER)?);
     Ok(ids)
 }
 
@@ -62,10 +39,11 @@ const EARLIER: &str = "deleted-payloads.old.txt";
 /// 262,144 deletions, like that on a device.
 const FILE_BYTES_MAX: u64 = 6 << 20;
 
-const ROOT: u32 = 0;
-
 #[cfg(test)]
 mod tests {
+    use std::fs::OpenOptions;
+    use std::io::Write;
+
     use super::*;
 
     #[test]
