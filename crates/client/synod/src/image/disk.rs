@@ -10,7 +10,7 @@ use std::path::Path;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 use synod_daemon::ledger_files;
 use synod_daemon::node_dir::NODE_CONFIG;
-use synod_daemon::vm::{Interface, Settings};
+use synod_daemon::vm::{DiskSize, Interface, Settings};
 use synod_host::{NodeConfig, copy_ledger, move_ledger};
 use synod_types::chunk::parse_file_name;
 
@@ -84,8 +84,9 @@ pub fn export(args: &ImageExportArgs) -> Result<(), Failure> {
         .chain(chunks.into_iter().rev())
         .try_for_each(|name| fs::rename(draft.path().join(name), out.join(name)));
     moved.and_then(|()| File::open(out)?.sync_all()).map_err(unwritable(out))?;
-    // A disk does not record its size, but we and the clouds create whole GiB.
-    if fs::metadata(&args.disk).is_ok_and(|disk| !disk.len().is_multiple_of(1 << 30)) {
+    // A disk of an earlier release does not record its size, but we and the clouds create whole GiB.
+    let size = DiskSize::read(&args.disk)?;
+    if size.present < size.recorded || !size.present.is_multiple_of(1 << 30) {
         let what =
             format!("{} seems truncated, so the copy may lack payloads and the last records", args.disk.display());
         let hint = format!(
@@ -187,14 +188,18 @@ mod tests {
 
     #[test]
     fn the_export_of_a_truncated_disk_fails_and_keeps_its_copy() {
-        let net = made_for_test(1);
-        let args = args(net.path());
-        disk(&args).unwrap();
-        File::options().write(true).open(&args.out).unwrap().set_len((1 << 30) - (1 << 20)).unwrap();
-        let out = net.path().join("copy");
-        let failure = export(&ImageExportArgs { disk: args.out, out: out.clone() }).unwrap_err();
-        assert!(failure.message().contains("seems truncated"), "{failure}");
-        assert!(ledger_files::files(&out).is_ok());
+        for size in [(2 << 30) - (1 << 20), 1 << 30] {
+            let net = made_for_test(1);
+            let args = ImageDiskArgs { size_gib: 2, ..args(net.path()) };
+            disk(&args).unwrap();
+            File::options().write(true).open(&args.out).unwrap().set_len(size).unwrap();
+            // New settings replace both copies of the old ones.
+            disk(&args).and_then(|()| disk(&args)).unwrap();
+            let out = net.path().join("copy");
+            let failure = export(&ImageExportArgs { disk: args.out, out: out.clone() }).unwrap_err();
+            assert!(failure.message().contains("seems truncated"), "{failure}");
+            assert!(ledger_files::files(&out).is_ok());
+        }
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub use self::init::{init, is_init};
 pub use self::modules::{MODULE_FOLDER, modules};
 pub use self::serial_proposal::proposal_in_log;
 pub use self::settings::{Interface, Settings};
-pub use self::settings_disk::{import, pass_operator_files, proposal};
+pub use self::settings_disk::{DiskSize, import, pass_operator_files, proposal};
 pub(crate) use self::settings_disk::{store, store_file};
 pub use self::shutdown::run_if_shutdown;
 

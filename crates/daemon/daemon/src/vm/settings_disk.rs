@@ -5,7 +5,8 @@
 //! 1 MiB  1 MiB  the settings with new keys, once the node created them or got them from other nodes
 //! ```
 //! Each part has two copies of 512 KiB, written in turn, so a power loss leaves either the old or the new settings. A copy is
-//! JSON that ends in zeros: the number of the write, and the settings.
+//! JSON with the number of the write and the settings, a zero byte, the size of the disk in 8 bytes, and zeros. Releases before 0.4.0
+//! read only the JSON, and record no size.
 //!
 //! The VM uses the node's files and peers from the second part if it has settings, and the network's ID unless the operator
 //! names one. Commands of the operator [import] them into the node's directory, and leave `null`.
@@ -14,6 +15,7 @@
 //! so that all nodes have the same measurement.
 
 use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -152,6 +154,42 @@ pub fn proposal(disk: &Path) -> Result<Vec<u8>, Failure> {
     BASE64_STANDARD.decode(text).hint(REWRITE)
 }
 
+/// The size of a disk, in bytes.
+pub struct DiskSize {
+    /// What it has now.
+    pub present: u64,
+    /// The most that it has had at a write of its settings; 0 if only earlier releases have written them.
+    pub recorded: u64,
+}
+
+impl DiskSize {
+    /// Measures a file or a device.
+    ///
+    /// # Errors
+    /// If it is unreadable.
+    pub fn read(disk: &Path) -> Result<Self, Failure> {
+        let mut file = File::open(disk).map_err(unreadable(disk))?;
+        let present = file.seek(SeekFrom::End(0)).map_err(unreadable(disk))?;
+        let mut recorded = 0;
+        let mut copy = vec![0; COPY_SIZE];
+        for start in (0..LEDGER_START).step_by(COPY_SIZE).filter(|start| start + COPY_SIZE as u64 <= present) {
+            file.read_exact_at(&mut copy, start).map_err(unreadable(disk))?;
+            // A torn copy may have text after its first zero.
+            if parse(&copy).is_err() {
+                continue;
+            }
+            let after_text = copy.splitn(2, |byte| *byte == 0).nth(1).unwrap_or_default();
+            recorded = recorded.max(after_text.first_chunk().map_or(0, |size| u64::from_le_bytes(*size)));
+        }
+        Ok(Self { present, recorded })
+    }
+
+    /// New settings must not hide that a disk was cut.
+    fn largest(&self) -> u64 {
+        self.present.max(self.recorded)
+    }
+}
+
 /// Removes the permissions of the group and of others from the file of a disk. Earlier versions created it with mode 0644.
 fn restrict_to_owner(disk: &Path, secret: &str) -> Result<(), Failure> {
     let metadata = fs::metadata(disk).map_err(unwritable(disk))?;
@@ -176,8 +214,10 @@ fn restrict_to_owner(disk: &Path, secret: &str) -> Result<(), Failure> {
 fn write_part(disk: &Path, part: u64, settings: Option<&Settings>) -> Result<(), Failure> {
     let last = read_part(disk, part).map_or(0, |(number, _)| number);
     let number = last.saturating_add(1);
-    let text = serde_json::to_vec_pretty(&(number, settings)).hint("use paths that are text")?;
-    if text.len() >= COPY_SIZE {
+    let mut text = serde_json::to_vec_pretty(&(number, settings)).hint("use paths that are text")?;
+    text.push(0);
+    text.extend(DiskSize::read(disk)?.largest().to_le_bytes());
+    if text.len() > COPY_SIZE {
         return Err(Failure::new(
             "the settings are larger than 512 KiB",
             "list fewer peers in node.toml; in a recovery, use no more approvals than needed",
@@ -265,6 +305,17 @@ mod tests {
         settings.write(&node.join(DISK)).unwrap();
         assert_eq!(Settings::read(&node.join(DISK)).unwrap(), settings);
         assert!(!settings.node_files.contains_key("platform.key"), "the key of the platform is not on the disk");
+    }
+
+    #[test]
+    fn a_disk_of_an_earlier_release_gets_its_size() {
+        let (_net, node, settings) = made();
+        let disk = node.join(DISK);
+        write_synced(&disk, 0, &serde_json::to_vec_pretty(&(2, &settings)).unwrap()).unwrap();
+        assert_eq!(Settings::read(&disk).unwrap(), settings);
+        assert_eq!(DiskSize::read(&disk).unwrap().recorded, 0);
+        settings.write(&disk).unwrap();
+        assert_eq!(DiskSize::read(&disk).unwrap().recorded, 8 << 20);
     }
 
     #[test]
