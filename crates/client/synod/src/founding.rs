@@ -233,7 +233,8 @@ fn parse_founding(
     let found = RefCell::new(BTreeMap::new());
     let read_certificate = |file: &Path| -> Result<CertificateDer, String> {
         let read = certificate(file)?;
-        found.borrow_mut().extend(read.actor_id().zip(share_keys::in_certificate_file(file)));
+        let share_key = share_keys::in_certificate_file(file).map_err(|failure| failure.message())?;
+        found.borrow_mut().extend(read.actor_id().zip(share_key));
         Ok(read)
     };
     let mut document = parse_with(text, path, &read_certificate, node_key)?;

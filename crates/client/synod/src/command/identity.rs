@@ -128,9 +128,10 @@ fn renew(args: &IdentityRenewArgs, json: bool) -> Result<(), Failure> {
     let note = format!("renew the certificate of {}", new.common_name().unwrap_or_default());
     let proposal = Proposal::text(note, action);
 
+    let share_key = share_keys::in_certificate_file(&path)?;
     let kept = keep_old(&path, Access::Public)?;
     let mut text = new.to_pem() + &auditor_block(&key, new.common_name().unwrap_or_default(), validity);
-    text.extend(share_keys::in_certificate_file(&path).as_ref().map(share_keys::pem_block));
+    text.extend(share_key.as_ref().map(share_keys::pem_block));
     write(&path, text.as_bytes(), Access::Public)?;
     if json {
         let valid_until = new.valid_until().seconds();

@@ -11,15 +11,24 @@ use synod_governance::protocol::Feature;
 use synod_governance::{Constitution, PublicKeyDer};
 use synod_types::ActorId;
 
+use crate::failure::Failure;
+
 /// The PEM block that follows an organisation's certificate in its file.
 pub fn pem_block(public_key: &PublicKeyDer) -> String {
     pem::encode(PEM_LABEL, public_key)
 }
 
 /// The public key in the [block](pem_block) of a certificate's file, if there is one.
-pub fn in_certificate_file(file: &Path) -> Option<PublicKeyDer> {
-    let blocks = synod_files::pem_text(file).ok()?;
-    PublicKeyDer::new(pem::find(PEM_LABEL, &blocks)?).ok()
+///
+/// # Errors
+/// If the file is unreadable, or the block is not valid.
+pub fn in_certificate_file(file: &Path) -> Result<Option<PublicKeyDer>, Failure> {
+    let blocks = synod_files::pem_text(file)?;
+    let Some(block) = pem::find(PEM_LABEL, &blocks) else { return Ok(None) };
+    PublicKeyDer::new(block).map(Some).map_err(|error| {
+        let what = format!("the share key in {} is not valid: {error}", file.display());
+        Failure::new(what, "use the file as synod identity new has written it")
+    })
 }
 
 /// Registers the share key from the application of `owner`.
@@ -55,3 +64,15 @@ pub fn missing(constitution: &Constitution) -> Vec<String> {
 }
 
 const PEM_LABEL: &str = "SYNOD PUBLIC SHARE KEY V1";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_file_is_not_one_without_a_share_key() {
+        let folder = tempfile::tempdir().unwrap();
+        let refused = in_certificate_file(&folder.path().join("bank.crt")).unwrap_err();
+        assert!(refused.message().contains("bank.crt"), "{refused}");
+    }
+}
