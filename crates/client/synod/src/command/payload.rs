@@ -4,6 +4,7 @@ mod prune;
 
 use std::fs::File;
 use std::io::Read as _;
+use std::pin::pin;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
@@ -12,6 +13,7 @@ use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, Erasures, PAYLOAD_SALT_SIZE, PayloadDetails, PayloadRecord, Request};
 use synod_crypto::random_bytes;
 use synod_payloads::PAYLOAD_BYTES_MAX;
+use tokio::time::timeout;
 
 use crate::cli::{NetworkArgs, PayloadCommand, PayloadDeleteArgs, PayloadGetArgs, PayloadPutArgs};
 use crate::command::constitution_text::parse_constitution;
@@ -61,7 +63,14 @@ async fn put(args: PayloadPutArgs, json: bool) -> Result<(), Failure> {
 
 async fn get(PayloadGetArgs { payload, raw }: PayloadGetArgs) -> Result<(), Failure> {
     let client = payload.network.client()?;
-    let read = client.read_payload(payload.id).await;
+    let mut reading = pin!(client.read_payload(payload.id));
+    let read = match timeout(SILENCE_MAX, &mut reading).await {
+        Ok(read) => read,
+        Err(_) => {
+            eprintln!("no node of a holder has sent the content yet; retrying (the nodes may be down, or lack it)");
+            reading.await
+        }
+    };
     if matches!(read, Err(ClientError::NoHolderListed)) {
         check_still_held(&client, payload.id).await?;
     }
@@ -187,3 +196,6 @@ fn date(micros: u64) -> String {
 
 /// The end of the year 9999, after which dates cannot be formatted. Only a lying node shows a later expiry.
 const DATE_SECONDS_MAX: u64 = 253_402_300_799;
+
+/// How long `synod payload get` waits for a content before it says so.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
