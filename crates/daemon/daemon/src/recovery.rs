@@ -20,6 +20,7 @@ use synod_node::{RecoverError, Recovered};
 use synod_types::boundary::LogRecord;
 use synod_types::{Decode, Digest, LogIndex, NodeId, TxId};
 
+pub use self::mark::check_not_continued;
 use self::payloads::PayloadSources;
 pub(crate) use self::payloads::check_stored as check_stored_payloads;
 use crate::failure::{Failure, Hint, already_exists, unreadable};

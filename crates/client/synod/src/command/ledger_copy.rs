@@ -4,6 +4,7 @@
 //! could leave a governance block out of that outline. But each epoch begins with the complete rules and shares, and none can be missing.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use synod_daemon::ledger_files::{ChunkFile, LedgerStore};
@@ -83,9 +84,13 @@ impl LedgerCopy {
     /// Verifies at least all blocks from the transaction `needed` on.
     fn read_from(dir: &Path, needed: Seqno) -> Result<Self, Failure> {
         let store = LedgerStore::open(dir)?;
-        // Whatever is wrong with the outline, the whole ledger shows it with the name of the file.
-        let (mut verifier, mut records, first) = match skip_to_epoch(&store, dir, needed) {
-            Some((verifier, records, first)) => (verifier, records, Some(first)),
+        let skipped = skip_to_epoch(&store, dir, needed).unwrap_or_else(|cause| {
+            // If the ledger itself is damaged, that verification shows it with the name of the file.
+            eprintln!("verifying all blocks of {}, because its outline is unusable: {cause}", dir.display());
+            None
+        });
+        let (mut verifier, mut records, first) = match skipped {
+            Some(Skipped { verifier, records, epoch_start }) => (verifier, records, Some(epoch_start)),
             None => (Verifier::for_recovery(), Records::default(), None),
         };
         let verified_from = first.as_ref().map_or(Seqno(1), |first| first.first_seqno);
@@ -278,27 +283,40 @@ impl LedgerCopy {
     }
 }
 
-/// Verifies the outline of the ledger in `store`, up to the last epoch that begins in a full file and by the transaction `needed`. Also
-/// returns the header of that epoch's first block. `None` if all blocks must be verified.
-fn skip_to_epoch(store: &LedgerStore, dir: &Path, needed: Seqno) -> Option<(Verifier, Records, BlockHeader)> {
-    let mut outline = store.outline().ok()?;
+/// The verified outline of a ledger, up to the start of an epoch.
+struct Skipped {
+    verifier: Verifier,
+    records: Records,
+    /// The header of that epoch's first block.
+    epoch_start: BlockHeader,
+}
+
+/// Verifies the outline of the ledger in `store`, up to the last epoch that begins in a full file and by the transaction `needed`.
+/// `None` if there is no such epoch, or the protocol is too old for that.
+fn skip_to_epoch(store: &LedgerStore, dir: &Path, needed: Seqno) -> Result<Option<Skipped>, Box<dyn Error>> {
+    // Without a genesis block, the verification of all blocks fails with the cause.
+    let Ok(genesis) = store.first_record() else { return Ok(None) };
+    let outline = store.outline()?;
     let begins_epoch = |record: &LogRecord| {
         SealedBlock::from_shared(&record.payload).is_ok_and(|block| block.header.kind == BlockKind::EpochStart)
     };
-    let last = outline.iter().rposition(|record| record.first_seqno <= needed && begins_epoch(record))?;
-    outline.truncate(last + 1);
+    let last = outline.iter().rposition(|record| record.first_seqno <= needed && begins_epoch(record));
+    let Some(last) = last else { return Ok(None) };
 
-    let (mut verifier, mut records, mut header) = (Verifier::for_recovery(), Records::default(), None);
-    for record in [store.first_record().ok()?].iter().chain(&outline) {
-        let (block, _) = verifier.skip_to(record).ok()?;
-        records.note(&block, dir).ok()?;
-        header = Some(block.header.clone());
+    let mut verifier = Verifier::for_recovery();
+    let mut records = Records::default();
+    let mut last_header = None;
+    for record in [&genesis].into_iter().chain(&outline[..=last]) {
+        let (block, _) = verifier.skip_to(record).map_err(|reason| format!("record {}: {reason}", record.index))?;
+        records.note(&block, dir).map_err(|failure| failure.message())?;
+        last_header = Some(block.header.clone());
     }
-    if !Tables::new(&records.keys.recovery().ok()?.tables().ok()?).has(Feature::Segments).ok()? {
-        return None;
+    let tables = records.keys.recovery()?.tables()?;
+    if !Tables::new(&tables).has(Feature::Segments)? {
+        return Ok(None);
     }
     verifier.allow_overlap();
-    Some((verifier, records, header?))
+    Ok(Some(Skipped { verifier, records, epoch_start: last_header.expect("the genesis block comes first") }))
 }
 
 const UNCHANGED: &str = "use a copy that no running node changes";

@@ -7,6 +7,7 @@
 //! ```
 
 mod copies;
+mod network_file;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_attest::Evidence;
 use synod_client::governance::finish as assemble;
-use synod_client::{Identity, now};
+use synod_client::{Identity, NETWORK_FILE, now};
 use synod_crypto::statement::SignedStatement;
 use synod_crypto::{Certificate, VerifyingKey, sha256};
 use synod_daemon::file::{Access, write, write_new};
@@ -195,6 +196,7 @@ impl Plan {
 fn plan(args: &RecoverPlanArgs, json: bool) -> Result<(), Failure> {
     let node = read_node(&args.node)?;
     let (newest, others) = copies::choose(&args.ledgers)?;
+    copies::refuse_continued(&newest, &others)?;
     copies::check(&newest, &others, args.accept_losses)?;
     let record = newest.recovery()?;
     let has_operator_key = node.operator_key().is_some();
@@ -294,8 +296,12 @@ fn warn_of_classical_keys(record: &RecoveryRecord) {
 
 fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure> {
     let plan = Plan::load(&args.plan)?;
-    let own =
-        (!args.ledgers.is_empty()).then(|| LedgerCopy::newest(&args.ledgers)).transpose()?.map(|(newest, _)| newest);
+    let mut own = None;
+    if !args.ledgers.is_empty() {
+        let (newest, others) = LedgerCopy::newest(&args.ledgers)?;
+        copies::refuse_continued(&newest, &others)?;
+        own = Some(newest);
+    }
     let is_latest = own.as_ref().map(|own| plan.check_copy(own)).transpose()?.unwrap_or(false);
     let key = own_key(args.share_key.as_deref(), args.node.as_deref())?;
     if args.identity.is_none() && args.prepared.is_none() && key.is_none() {
@@ -327,6 +333,11 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
             "check the changes above as you would for a vote, and that enough members agree; then add --accept-changes",
         ));
     }
+    let shares = key.map(|key| shares_for_node(&key, &plan)).transpose()?;
+    if let Some((holder, _)) = &shares {
+        let name = known.name_of(holder).map(|name| format!("{name:?}, ")).unwrap_or_default();
+        eprintln!("share of   {name}{holder}");
+    }
     eprintln!("All other nodes are removed. The new node gets the network's keys.");
     if !args.yes {
         output::confirm("approve this recovery?")?;
@@ -339,7 +350,6 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
     if let Some(statement) = &statement {
         check_signer(statement, &known)?;
     }
-    let shares = key.map(|key| shares_for_node(&key, &plan)).transpose()?;
     let approval = ApprovalFile {
         statement,
         holder: shares.as_ref().map(|(holder, _)| holder.to_hex()),
@@ -410,7 +420,7 @@ fn shares_for_node(
     let shares = seal_shares(record, *network, key, &Recipient::new(&recipient, body.node.encryption_key()));
     let shares = shares.map_err(|error| not_sealed(error, NODE_WITHOUT_KEY))?;
     shares.ok_or("this key opens no share of the network's last keys").hint(
-        "use the share key that members registered last, or the directory of a node that was in the last node list; \
+        "use the share key that members registered last, such as safe/share.key, or the directory of a node that was in the last node list; \
          an organisation without a node holds no share, and sets only --identity",
     )
 }
@@ -451,7 +461,11 @@ fn finish(args: &RecoverFinishArgs, json: bool) -> Result<(), Failure> {
         show_numbers(&signed_files);
         check_share_count(&plan, &approvals)?;
         let continued = continue_in_vm(address, args, &ledgers, &approvals)?;
-        return report(&continued, "the node starts by itself", json);
+        return report(
+            &continued,
+            "the node starts by itself; replace the nodes in the network files of clients by it",
+            json,
+        );
     }
     match (ledgers.split_first(), NodeDir::new(&args.dir).creates_keys_at_start()) {
         (Some((copy, other_copies)), false) => {
@@ -558,13 +572,22 @@ fn continue_copy(
     dir: &Path,
     json: bool,
 ) -> Result<(), Failure> {
+    let Recovery { network, node, .. } = recovery;
     let continued = recovery.continue_copy(copy, &NodeDir::new(dir)).map_err(|failure| {
         match refused_statement(&failure).and_then(|index| signed_files.get(index)) {
             Some(file) => Failure::new(format!("{}: {}", file.display(), failure.message()), failure.hint()),
             None => failure.into(),
         }
     })?;
-    report(&continued, &format!("start the node with synod node run --dir {}", dir.display()), json)
+    let start = format!(
+        "start the node with synod node run --dir {}; reach it with --nodes {}, and copy its entry to the network files of clients",
+        dir.display(),
+        dir.join(NETWORK_FILE).display()
+    );
+    report(&continued, &start, json)?;
+    network_file::write_for(dir, network, continued.slot, node).map_err(|failure| {
+        Failure::new(format!("the recovery is complete, but {}", failure.message()), "write the network file by hand")
+    })
 }
 
 fn report(continued: &Continued, start: &str, json: bool) -> Result<(), Failure> {
@@ -592,7 +615,7 @@ fn report(continued: &Continued, start: &str, json: bool) -> Result<(), Failure>
     output::text(&format!(
         "node {slot} continues the ledger with transaction {transaction}\nservice identity    {service_digest}\n"
     ))?;
-    eprintln!("hint: {start}; replace the nodes in the network files of clients by it;");
+    eprintln!("hint: {start};");
     eprintln!("      then add further nodes by vote. Never start the lost nodes again");
     Ok(())
 }

@@ -194,6 +194,7 @@ fn show(args: &ShareShowArgs, json: bool) -> Result<(), Failure> {
 }
 
 /// The hint if a network has hybrid keys, and a private key has no decryption key.
-pub const NO_DECRYPTION_KEY: &str = "this key has no block SYNOD DECRYPTION KEY V1. If it is from before the switch to hybrid keys, use its \
+pub const NO_DECRYPTION_KEY: &str = "this key has no block SYNOD DECRYPTION KEY V1. If it is the key of a certificate, such as ca.key, name your \
+                                     share key instead, such as safe/share.key. If it is from before the switch to hybrid keys, use its \
                                      successor. If a tool has converted or encrypted it, append that block from the original. For an HSM, \
                                      name the file from --decryption-key";

@@ -48,7 +48,7 @@ impl LedgerStore {
         let hint = if location.node.is_some() && location.directory != named {
             "check `directory` in node.toml, and that its volume is mounted; for a copy of a node's directory, name the ledger in it"
         } else {
-            "use a node's directory or its ledger directory"
+            "name a node's directory, its ledger directory, or a backup; if a backup has lost its files, back up again or use another one"
         };
         let archive = NodeArchive::new(&location.directory, location.bucket.as_ref())?;
         Ok(Self {
@@ -88,7 +88,7 @@ impl LedgerStore {
         let (files, hint) = match &self.backing {
             Backing::Bucket(listing) => (
                 ChunkFile::listed(&self.folder, listing),
-                "use the URL that was given to synod backup, and not an archive",
+                "use the URL that was given to synod backup, and not an archive; if a backup has lost its files, back up again or use another one",
             ),
             Backing::Directory { .. } if synod_host::has_gap(place) => {
                 return Err(Failure::new(

@@ -25,6 +25,24 @@ pub(super) fn check(folder: &Folder) -> Result<(), Failure> {
     }
 }
 
+/// Fails if a recovery has continued the backup or the node's ledger in `folder`.
+///
+/// # Errors
+/// Also if its mark is unreadable.
+pub fn check_not_continued(folder: &Folder) -> Result<(), Failure> {
+    if folder.bucket().is_some() {
+        return check(folder);
+    }
+    let path = folder.place().join(NAME);
+    match fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(cannot_read(&path, "make it readable, or use another copy")(error)),
+        // A node also writes this file for other reasons, such as a failed sync.
+        Ok(text) if String::from_utf8_lossy(&text).contains(CONTINUED) => Err(already_continued(&path, &text)),
+        Ok(_) => Ok(()),
+    }
+}
+
 /// A backup in a directory, or a ledger that is read-only. A mark that cannot be written is no error: it must be usable in a disaster.
 pub(super) struct LockedDirectory<'f> {
     folder: &'f Folder,
@@ -87,7 +105,7 @@ fn already_continued(mark: &Path, text: &[u8]) -> Failure {
 }
 
 fn mark_text(new_ledger: &Path) -> String {
-    format!("the network was recovered, and a new node continues this ledger in {}\n", new_ledger.display())
+    format!("{CONTINUED} in {}\n", new_ledger.display())
 }
 
 /// The claim of one new node to a backup. It does nothing for a directory.
@@ -155,6 +173,9 @@ fn warn_unmarked(folder: &Folder, state: &str, error: &io::Error) {
 }
 
 const NAME: &str = "refused";
+
+/// The start of the text of a mark. The host writes the same words.
+const CONTINUED: &str = "the network was recovered, and a new node continues this ledger";
 
 /// The folder with the claims.
 const CLAIMS: &str = "recoveries";

@@ -160,13 +160,16 @@ fn members_recover_from_the_bucket_alone() {
     desk.refused(&format!("synod recover plan --ledger {url} --node rescue.toml --out damaged.json"), &second_chunk);
     desk.refused(&finish, &second_chunk);
     objects.put(&second_chunk, intact.into()).unwrap();
+    let fork = desk.approve_recovery("fork", &url, "one/constitution.toml");
     assert!(desk.run(&finish).json()["snapshot"].is_u64());
     let node = desk.start("rescue", &identity, &blocks);
     assert_eq!(desk.run(&format!("synod payload get {kept}")).stdout, "kept\n");
     assert_ne!(desk.try_run(&format!("synod payload get {deleted}")).status, 0);
     desk.run("synod log put --key 5 --message continued; synod ledger verify rescue");
     drop(node);
-    desk.refused(&desk.approve_recovery("fork", &url, "one/constitution.toml"), "the network was recovered");
+    desk.refused(&fork, "the network was recovered");
+    let plan = format!("synod recover plan --ledger {url} --node fork.toml --out again.json");
+    desk.refused(&plan, "the network was recovered");
 
     // The downloaded objects are a backup in a directory.
     desk.run(&desk.approve_recovery("local", "one", "one/constitution.toml"));

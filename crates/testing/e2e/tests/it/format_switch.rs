@@ -99,6 +99,9 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
         done
         synod recover finish plan.json --ledger copy --dir rescue 1.json 2.json"
     ));
+    // This protocol lets only the new node sign a recovery, so the approvals must confirm it.
+    run("synod ledger verify rescue 2>&1 | grep 'unverified from the recovery'");
+    run("synod ledger verify rescue --key eve.key");
     let _rescue = RunningNode::start(&folder.join("rescue"));
     wait_until("the recovered node has the same logs", || {
         let answer =

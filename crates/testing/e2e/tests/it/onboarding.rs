@@ -170,10 +170,13 @@ fn safes_and_backups_alone_recover_a_new_network() {
     for name in ["south", "east"] {
         let saved = format!("--ledger ../north-backup --constitution ../{name}-backup/constitution.toml");
         let keys = format!("--identity ../{name}-safe/ca --share-key ../{name}-safe/share.key");
-        rescue(&format!("synod recover approve plan.json {saved} {keys} --out {name}.json --yes"));
+        let approved = rescue(&format!("synod recover approve plan.json {saved} {keys} --out {name}.json --yes"));
+        assert!(approved.stderr.contains(&format!("share of   {name:?}")), "{approved:?}");
     }
     rescue("synod recover finish plan.json --ledger ../north-backup --dir node south.json east.json");
     let _rescue = RunningNode::start(&all.dir("rescue").join("node"));
+    rescue("synod identity new --name desk --issuer ../north-safe/ca --out desk");
+    all.retry("rescue", "synod log get --key 1 --nodes node/network.json | grep -x moored");
 
     let file = all.dir("client").join("network.json");
     let mut network: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();

@@ -105,6 +105,7 @@ fn a_recovery_reads_only_the_end_of_an_old_ledger() {
     assert_eq!(fs::metadata(&chunks[1]).unwrap().nlink(), 2, "the old files are not copied");
 
     // An older copy is compared with verified blocks only.
+    fs::remove_file(sandbox.dir.join("copy/refused")).unwrap();
     let plan = "synod recover plan --ledger copy --ledger early --node copy.toml --out second.json";
     let refused = sandbox.shell(&format!("cd \"$SYNOD_DIR\"; {plan}"));
     assert!(

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use synod_daemon::ledger_files::LedgerStore;
+use synod_daemon::recovery::check_not_continued;
 
 use crate::command::backup::{Extent, FileFaults, NO_SNAPSHOT};
 use crate::command::ledger_copy::LedgerCopy;
@@ -17,6 +18,15 @@ pub(super) fn choose(dirs: &[PathBuf]) -> Result<(LedgerCopy, Vec<LedgerCopy>), 
         }
     }
     Ok((newest, others))
+}
+
+/// Fails if a recovery has continued one of the copies, because a second new node would fork the ledger. A copy from an earlier epoch may
+/// have a mark, because the `newest` one may be the continuation.
+pub(super) fn refuse_continued(newest: &LedgerCopy, others: &[LedgerCopy]) -> Result<(), Failure> {
+    for copy in [newest].into_iter().chain(others).filter(|copy| copy.epoch >= newest.epoch) {
+        check_not_continued(LedgerStore::open(&copy.dir)?.folder())?;
+    }
+    Ok(())
 }
 
 /// Orders copies with the same end, from the least useful one on.
@@ -49,7 +59,7 @@ pub(super) fn check(newest: &LedgerCopy, others: &[LedgerCopy], accepts_losses: 
     Ok(())
 }
 
-fn faults_of(copy: &LedgerCopy, extent: Extent) -> Result<FileFaults, Failure> {
+fn faults_of(copy: &LedgerCopy, extent: Extent<'_>) -> Result<FileFaults, Failure> {
     let store = LedgerStore::open(&copy.dir)?;
     let mut faults = FileFaults::find(&store, copy.last, extent)?;
     if extent == Extent::All {
