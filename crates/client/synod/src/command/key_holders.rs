@@ -116,7 +116,8 @@ impl KeyHolders {
 }
 
 /// The remedy for a [`KeyHolders::recovery_problem`].
-pub const SHARE_KEY_HINT: &str = "each of them runs synod share new, and members accept the proposal that it prints";
+pub const SHARE_KEY_HINT: &str =
+    "each of them runs synod share new --owner ITS.crt --out share.key, and members accept the proposal that it prints";
 
 /// How long to wait for the constitution.
 const WAIT_MAX: Duration = Duration::from_secs(5);

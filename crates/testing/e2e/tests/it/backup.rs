@@ -80,6 +80,40 @@ fn a_backup_succeeds_only_with_all_that_the_network_has() {
 }
 
 #[test]
+fn a_content_that_was_never_sent_fails_no_backup() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let at = |line: &str| sandbox.shell(&format!("cd $SYNOD_DIR && {line}"));
+    at("echo deed > deed; synod payload put deed --holder member-1").succeeded();
+    let holders = at("synod payload list --json").succeeded().json()["payloads"][0]["holders"].take();
+    let record = serde_json::json!({"digest": "07".repeat(32), "size": 40, "holders": holders});
+    let created = sandbox.client(0).post("/app/payloads", record.to_string()).unwrap().json();
+
+    let backup = at("synod backup copy --json && synod ledger verify copy >&2").succeeded();
+    assert!(backup.stderr.contains(&format!("no content for the payloads {}:", created["id"])), "{backup:?}");
+    assert_eq!(backup.json()["payloads"]["stored"], 1);
+}
+
+#[test]
+fn a_copy_keeps_to_the_owner_of_its_node() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "2"]);
+    let at = |line: &str| sandbox.shell(&format!("cd $SYNOD_DIR && {line}"));
+    at("synod backup copy --node node-1").succeeded();
+    let before = files(&sandbox.dir.join("copy"));
+    let refused = at("synod backup copy --node node-2");
+    assert!(refused.status == 1 && refused.stderr.contains("the backup of another organisation"), "{refused:?}");
+    assert_eq!(files(&sandbox.dir.join("copy")), before);
+
+    // A ledger outside its node's directory has no certificate that names the slot.
+    let unknown = at("synod backup other --node copy");
+    assert!(unknown.status != 0 && unknown.stderr.contains("the node's owner is unknown"), "{unknown:?}");
+
+    let dir = sandbox.dir.display().to_string();
+    let _stopped = sandbox.stop();
+    let refused = run(["backup", &format!("{dir}/copy"), "--node", &format!("{dir}/node-2")]);
+    assert!(refused.status == 1 && refused.stderr.contains("the backup of node 1"), "{refused:?}");
+}
+
+#[test]
 fn a_recovery_takes_its_owners_payloads_from_all_copies() {
     let sandbox = Sandbox::with_arguments(&["--nodes", "2"]);
     let at = |line: &str| sandbox.shell(&format!("set -e; cd $SYNOD_DIR; {line}"));
@@ -109,6 +143,11 @@ fn a_recovery_takes_its_owners_payloads_from_all_copies() {
         .succeeded();
     let restored: BTreeSet<_> = files(&sandbox.dir.join("rescue/ledger/payloads")).into_keys().collect();
     assert_eq!(restored, [own, shared].into());
+
+    for step in ["plan --node rescue.toml", "approve plan.json --identity members/member-3 --yes"] {
+        let refused = at(&format!("synod recover {step} --ledger first --ledger second --out again.json"));
+        assert!(refused.status == 1 && refused.stderr.contains("the network was recovered"), "{refused:?}");
+    }
 }
 
 #[test]

@@ -21,11 +21,13 @@ use crate::failure::{Failure, cannot_read};
 
 /// How much of the snapshots, the history and the payloads a check reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Extent {
+pub enum Extent<'n> {
     /// Nothing: it finds only missing files.
     Names,
     /// The files that were damaged last time, and others from a random one on, up to [`SAMPLE_BYTES`].
     Sample,
+    /// The files that were damaged last time, and those with these names.
+    Named(&'n BTreeSet<String>),
     /// Every byte.
     All,
 }
@@ -50,7 +52,7 @@ impl FileFaults {
     ///
     /// # Errors
     /// If a file is unreadable.
-    pub fn find(store: &LedgerStore, last: TxId, extent: Extent) -> Result<Self, Failure> {
+    pub fn find(store: &LedgerStore, last: TxId, extent: Extent<'_>) -> Result<Self, Failure> {
         let deleted_end = store.deleted_end()?;
         let place = store.folder().place();
         let mut faults = Self::default();
@@ -165,7 +167,7 @@ impl FileFaults {
         store: &LedgerStore,
         contents: Option<&Contents>,
         may_lack_trailer: &dyn Fn(SealedKind, u64, u64) -> bool,
-        extent: Extent,
+        extent: Extent<'_>,
     ) -> io::Result<()> {
         let snapshots = store.sealed(SealedKind::Snapshot)?;
         let history = store.sealed(SealedKind::History)?;
@@ -183,7 +185,13 @@ impl FileFaults {
         let mut bytes_read = 0;
         for (kind, files, number) in unread {
             let was_damaged = contents.is_some_and(|contents| contents.damaged.contains(&kind.file_name(number)));
-            if extent == Extent::Sample && bytes_read >= SAMPLE_BYTES && !was_damaged {
+            let is_wanted = match extent {
+                Extent::Names => false,
+                Extent::Sample => bytes_read < SAMPLE_BYTES,
+                Extent::Named(names) => names.contains(&kind.file_name(number)),
+                Extent::All => true,
+            };
+            if !is_wanted && !was_damaged {
                 continue;
             }
             let mut is_intact = || -> io::Result<bool> {
@@ -227,7 +235,7 @@ pub(super) fn history_without_trailers(store: &LedgerStore) -> io::Result<BTreeM
 }
 
 /// A random place in a list of this `length`; 0 if it is empty.
-pub(super) fn random_below(length: usize) -> usize {
+fn random_below(length: usize) -> usize {
     usize::from_le_bytes(random_bytes()).checked_rem(length).unwrap_or(0)
 }
 
@@ -243,7 +251,7 @@ pub(super) fn some_of<T: ToString>(items: &BTreeSet<T>) -> String {
 /// What follows from [`FileFaults::lacks_snapshot`].
 pub const NO_SNAPSHOT: &str = "has neither its oldest blocks nor an intact snapshot, so it cannot recover the network";
 
-/// How much each backup reads of its copy again. A small copy is checked as a whole, and the cost for a large one does not grow with its age.
+/// How much the plan of a recovery reads of a copy if it accepts losses. A small copy is checked as a whole.
 const SAMPLE_BYTES: u64 = 64 << 20;
 
 /// What a file counts at least towards a sample, because a bucket takes some requests for each.

@@ -12,6 +12,7 @@ use synod_crypto::sha256;
 use synod_daemon::ledger_files::{Folder, Listing};
 use synod_types::Digest;
 
+use super::origin::Origin;
 use super::target::Target;
 use crate::failure::{Failure, cannot_read, unwritable};
 
@@ -26,12 +27,12 @@ pub(super) struct Contents {
     pub without_trailer: BTreeMap<u64, u64>,
     /// The payloads, by their IDs.
     pub payloads: BTreeMap<u64, Payload>,
-    /// The names of the sealed files that the last backup has found damaged. The next one reads them again, whatever its sample is.
+    /// The names of the sealed files that the last backup has found damaged. The next one reads them again.
     #[serde(default)]
     pub damaged: BTreeSet<String>,
-    /// The same for the files of the ledger.
+    /// Whose payloads the copy has.
     #[serde(default)]
-    pub damaged_chunks: BTreeSet<String>,
+    pub origin: Origin,
 }
 
 /// How far the backup of one payload has come.

@@ -11,6 +11,7 @@ mod contents;
 mod copy;
 mod deletion;
 mod download;
+mod due;
 mod gaps;
 mod indexes;
 mod lease;
@@ -19,6 +20,7 @@ mod local;
 mod memory_bucket;
 mod metrics;
 mod network;
+mod origin;
 mod payloads;
 mod refusals;
 mod report;
@@ -30,6 +32,7 @@ mod source;
 mod stale;
 mod target;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -39,6 +42,7 @@ use synod_daemon::ledger_files::versions::Generations;
 use synod_daemon::ledger_files::{Folder, PendingDeletion};
 use synod_daemon::node_dir::NodeDir;
 use synod_host::SealedKind;
+use synod_types::NodeId;
 
 pub use self::check::{Extent, FileFaults, NO_SNAPSHOT};
 pub use self::constitution::read_saved as read_saved_constitution;
@@ -46,6 +50,7 @@ use self::contents::Contents;
 use self::copy::Copy;
 use self::deletion::Deletion;
 use self::network::NetworkState;
+use self::origin::Origin;
 use self::payloads::{CopiedPayloads, Expected};
 use self::report::{Deleted, LastComplete, Report};
 use self::shortfalls::{Shortfalls, reaches};
@@ -87,9 +92,14 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
     let began = SystemTime::now();
     let source = Source::open(args, node, folder)?;
     let target = Target::lock(folder)?;
+    let state = NetworkState::ask(args, node);
+    let slot = network::slot_in(node);
+    if !args.ledger_only {
+        Origin::new(slot, state.as_ref().ok()).check(&target)?;
+    }
     let deletion = Deletion::prepare(args, &source, &target)?;
     let mut shortfalls = Shortfalls::default();
-    let (mut copy, state) = copy_committed(&source, &target, NetworkState::ask(args, node))?;
+    let (mut copy, state) = copy_committed(&source, &target, state)?;
     let state = state.inspect_err(|cause| shortfalls.add_doubt(cause)).ok();
 
     let mut deleted = Deleted::default();
@@ -108,19 +118,20 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
     // failure with the snapshots must not keep them out of the copy, or deleted ones in it.
     let payloads = match args.ledger_only {
         true => Ok(None),
-        false => copy_contents(args, &source, &target, &copy, state.as_ref(), &mut shortfalls).map(Some),
+        false => copy_contents(args, &source, slot, &target, &copy, state.as_ref(), &mut shortfalls).map(Some),
     };
     let mut snapshots = snapshots?;
     let payloads = payloads?;
 
-    shortfalls.check_some_chunks(&target)?;
+    let due = due::files(&target, SystemTime::now()).map_err(cannot_read(target.place(), "run the command again"))?;
+    shortfalls.check_chunks(&target, &due);
     if let Some(state) = &state {
         shortfalls.check_end(copy.last, state);
     }
     if args.ledger_only {
         mention_payloads(&target);
     } else {
-        check_for_recovery(&source, &target, &copy, &mut snapshots, &mut shortfalls)?;
+        check_for_recovery(&source, &target, &copy, &due, &mut snapshots, &mut shortfalls)?;
         state.iter().for_each(|state| shortfalls.check_share_keys(state));
     }
     let has_constitution = state.is_some() && !args.ledger_only && !args.without_constitution;
@@ -156,18 +167,17 @@ fn copy_committed<'t>(
 fn copy_contents(
     args: &BackupArgs,
     source: &Source,
+    slot: Option<NodeId>,
     target: &Target,
     copy: &Copy<'_>,
     state: Option<&NetworkState>,
     shortfalls: &mut Shortfalls,
 ) -> Result<CopiedPayloads, Failure> {
     let mut contents = Contents::intact_in(target)?.unwrap_or_default();
+    contents.origin.update(Origin::new(slot, state));
     let mut expected = Expected::default();
     match state.map(|state| &state.holder) {
-        Some(Ok(holder)) => {
-            expected.held = Some(holder.held.clone());
-            expected.verdicts = holder.verdicts(&payloads::open_questions(target, &contents, &holder.held))?;
-        }
+        Some(Ok(holder)) => expected = Expected::ask(holder, source, target, &contents)?,
         Some(Err(cause)) => shortfalls.add_doubt(cause),
         None => {}
     }
@@ -198,6 +208,7 @@ fn check_for_recovery(
     source: &Source,
     target: &Target,
     copy: &Copy<'_>,
+    due: &BTreeSet<String>,
     snapshots: &mut CopiedSnapshots,
     shortfalls: &mut Shortfalls,
 ) -> Result<(), Failure> {
@@ -215,7 +226,7 @@ fn check_for_recovery(
         );
     }
     indexes::store(target);
-    snapshots.damaged.extend(shortfalls.check_files(target, copy.last)?.damaged);
+    snapshots.damaged.extend(shortfalls.check_files(target, copy.last, due)?.damaged);
     Ok(())
 }
 

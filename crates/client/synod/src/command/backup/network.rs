@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use synod_client::governance::{Governance, Signer};
-use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeStatus, Request};
+use synod_client::{Client, ClientOptions, NETWORK_FILE, Network, NodeStatus, Request, Response};
+use synod_crypto::sha256;
 use synod_crypto::slot::slot_of;
 use synod_daemon::ledger_files::locate;
 use synod_daemon::node_dir::SLOT_CERTIFICATE;
@@ -29,6 +30,8 @@ pub(super) struct NetworkState {
     pub committed: TxId,
     /// Whether the node of the backup is known not to respond.
     pub is_node_down: bool,
+    /// The node's owner, if the node is known and listed.
+    pub owner: Option<ActorId>,
     /// The payloads that the node must store, or why these are unknown.
     pub holder: Result<Holder, Failure>,
 }
@@ -42,6 +45,8 @@ pub(super) struct Holder {
     login: Login,
     /// The node, if it is known and responds.
     node: Option<NodeId>,
+    /// All nodes that respond.
+    running: BTreeSet<NodeId>,
 }
 
 /// What a node says about its file of a payload.
@@ -51,6 +56,39 @@ pub(super) enum Verdict {
     Intact,
     /// The network has committed the deletion of the payload.
     Deleted,
+    /// It has no intact file.
+    Missing,
+}
+
+/// A node's response to one request for the content of a payload.
+#[derive(Clone, Copy)]
+enum Answer {
+    /// No later request would get another one.
+    Final(Verdict),
+    /// The content may still arrive from its author or another holder.
+    Missing,
+    /// The node is busy, or the network has not committed the deletion that it reports.
+    Later,
+    /// The node says nothing about this payload.
+    Refused,
+}
+
+impl Answer {
+    /// `None` if the network does not respond. `is_deleted` asks it whether the payload's record shows a deletion.
+    async fn of(response: &Response, is_deleted: impl Future<Output = Option<bool>>) -> Option<Self> {
+        let is_missing = || {
+            let body = serde_json::from_slice::<serde_json::Value>(&response.body);
+            body.is_ok_and(|body| body["error"]["code"] == "ContentMissing")
+        };
+        Some(match response.status {
+            200 => Self::Final(Verdict::Intact),
+            // A node also says so once its own clock has passed an expiry. Only the record shows a committed deletion.
+            410 if is_deleted.await? => Self::Final(Verdict::Deleted),
+            503 if is_missing() => Self::Missing,
+            410 | 429 | 503 => Self::Later,
+            _ => Self::Refused,
+        })
+    }
 }
 
 struct Login {
@@ -62,13 +100,11 @@ impl NetworkState {
     /// Asks the network of the node in the directory `node`.
     pub fn ask(args: &BackupArgs, node: &Path) -> Result<Self, Failure> {
         let node_dir = locate(node).ok().and_then(|location| location.node);
-        let beside = node_dir.as_ref().map(|dir| dir.join("..").join(NETWORK_FILE)).filter(|file| file.exists());
+        let beside = node_dir.map(|dir| dir.join("..").join(NETWORK_FILE)).filter(|file| file.exists());
         let network_file = args.network.clone().or(beside);
         let network_file = network_file.ok_or("there is no network file with which to ask").hint("set --nodes")?;
-        // `synod doctor` reports a damaged certificate. A backup must work all the same, because it may be the rescue.
-        let certificate = node_dir.and_then(|dir| synod_files::certificate(&dir.join(SLOT_CERTIFICATE)).ok());
-        let slot = certificate.and_then(|certificate| slot_of(certificate.der()).ok());
-        wait_for(Self::ask_as(Login { network_file, identity: args.identity.clone() }, slot, args.vm.as_deref()))
+        let login = Login { network_file, identity: args.identity.clone() };
+        wait_for(Self::ask_as(login, slot_in(node), args.vm.as_deref()))
     }
 
     async fn ask_as(login: Login, slot: Option<NodeId>, vm: Option<&str>) -> Result<Self, Failure> {
@@ -92,16 +128,25 @@ impl NetworkState {
         let slot = slot.or_else(|| slot_of_vm(&client, &constitution, actor, vm?));
         let node = slot.filter(|slot| running.contains(slot));
         let holder = match constitution.adapters.iter().any(|adapter| adapter.name.as_str() == synod_payloads::NAME) {
-            true => Holder::ask(login, &constitution, actor, slot, node).await,
-            false => Ok(Holder { held: BTreeSet::new(), listed_at: None, login, node }),
+            true => Holder::ask(login, &constitution, actor, slot, running).await,
+            false => Ok(Holder { held: BTreeSet::new(), listed_at: None, login, node, running }),
         };
         let status = Request { linearizable: true, ..Request::get("/node/status") };
         let (status, _) = client.send_json::<NodeStatus>(status).await?;
         let committed =
             status.committed.parse().ok().ok_or("a node reports an invalid transaction ID").hint(SAME_VERSION)?;
         let is_node_down = slot.is_some() && node.is_none();
-        Ok(Self { network, constitution, constitution_text: in_force.toml, committed, is_node_down, holder })
+        let owner = slot.and_then(|slot| constitution.nodes.get(&slot)).map(|node| node.owner);
+        Ok(Self { network, constitution, constitution_text: in_force.toml, committed, is_node_down, owner, holder })
     }
+}
+
+/// The slot of the node in the directory `node`, if it has a certificate there.
+pub(super) fn slot_in(node: &Path) -> Option<NodeId> {
+    // `synod doctor` reports a damaged certificate. A backup must work all the same, because it may be the rescue.
+    let node_dir = locate(node).ok()?.node?;
+    let certificate = synod_files::certificate(&node_dir.join(SLOT_CERTIFICATE)).ok()?;
+    slot_of(certificate.der()).ok()
 }
 
 /// A VM that creates its key at each start has no certificate in its directory. Its address identifies it, or else its owner.
@@ -121,8 +166,9 @@ impl Holder {
         constitution: &Constitution,
         actor: ActorId,
         slot: Option<NodeId>,
-        node: Option<NodeId>,
+        running: BTreeSet<NodeId>,
     ) -> Result<Self, Failure> {
+        let node = slot.filter(|slot| running.contains(slot));
         if slot.is_none() && constitution.nodes.values().any(|node| node.owner != actor) {
             return Err(Failure::new(
                 "the node's owner is unknown, and so are the payloads that it must store",
@@ -140,7 +186,7 @@ impl Holder {
         loop {
             let page = client.payloads_after(after).await?;
             let Some(last) = page.last().filter(|last| last.id > after) else {
-                return Ok(Self { held, listed_at: client.mark(), login, node });
+                return Ok(Self { held, listed_at: client.mark(), login, node, running });
             };
             after = last.id;
             let stored = page.iter().filter(|record| record.deleted_by.is_none() && record.holders.contains(&owner));
@@ -149,7 +195,7 @@ impl Holder {
     }
 
     /// Lets the node read these payloads, because only it has the keys that authenticate their files. It discards a damaged file, and
-    /// fetches it from another holder. The result omits the payloads that it lacks, or that it says nothing about.
+    /// fetches it from another holder. The result omits the payloads that it says nothing about.
     pub fn verdicts(&self, ids: &BTreeSet<u64>) -> Result<BTreeMap<u64, Verdict>, Failure> {
         match self.node {
             Some(node) if !ids.is_empty() => wait_for(self.read_payloads(node, ids.clone())),
@@ -163,22 +209,20 @@ impl Holder {
         let mut last_progress = Instant::now();
         while !open.is_empty() && last_progress.elapsed() < CONTENT_TIME_MAX {
             for id in std::mem::take(&mut open) {
-                let request = Request { at_least: self.listed_at, ..Request::get(format!("/node/payloads/{id}")) };
-                let Ok(response) = client.send_to(node, &request).await else { return Ok(verdicts) };
-                match response.status {
-                    200 => drop(verdicts.insert(id, Verdict::Intact)),
-                    // A node also says so once its own clock has passed an expiry. Only the record shows a committed deletion.
-                    410 => match client.payload(id).await {
-                        Ok(record) if record.deleted_by.is_some() => drop(verdicts.insert(id, Verdict::Deleted)),
-                        Ok(_) => drop(open.insert(id)),
-                        Err(_) => return Ok(verdicts),
-                    },
-                    // The node is busy, or the content may still arrive from its author or another holder.
-                    429 | 503 => drop(open.insert(id)),
-                    _ => {}
-                }
-                if verdicts.contains_key(&id) {
-                    last_progress = Instant::now();
+                let Ok(response) = client.send_to(node, &self.content_request(id)).await else { return Ok(verdicts) };
+                let is_deleted = async { client.payload(id).await.ok().map(|record| record.deleted_by.is_some()) };
+                match Answer::of(&response, is_deleted).await {
+                    Some(Answer::Final(verdict)) => {
+                        verdicts.insert(id, verdict);
+                        last_progress = Instant::now();
+                    }
+                    Some(Answer::Missing) => {
+                        verdicts.insert(id, Verdict::Missing);
+                        open.insert(id);
+                    }
+                    Some(Answer::Later) => drop(open.insert(id)),
+                    Some(Answer::Refused) => {}
+                    None => return Ok(verdicts),
                 }
             }
             if !open.is_empty() {
@@ -186,6 +230,30 @@ impl Holder {
             }
         }
         Ok(verdicts)
+    }
+
+    /// Those of these payloads whose content no other running node has.
+    pub fn on_no_other_node(&self, mut ids: BTreeSet<u64>) -> Result<BTreeSet<u64>, Failure> {
+        if ids.is_empty() {
+            return Ok(ids);
+        }
+        wait_for(async {
+            let client = self.login.client()?;
+            for &other in self.running.iter().filter(|other| Some(**other) != self.node) {
+                for id in ids.clone() {
+                    // A node that has stopped proves nothing. Otherwise, its owner could make this backup fail.
+                    let Ok(response) = client.send_to(other, &self.content_request(id)).await else { break };
+                    if response.is_success() && client.payload(id).await?.digest == sha256(&[&response.body]).to_hex() {
+                        ids.remove(&id);
+                    }
+                }
+            }
+            Ok::<_, Failure>(ids)
+        })
+    }
+
+    fn content_request(&self, id: u64) -> Request {
+        Request { at_least: self.listed_at, ..Request::get(format!("/node/payloads/{id}")) }
     }
 }
 
@@ -216,3 +284,27 @@ const CONTENT_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The pause before the node is asked again for the contents that it lacks.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer(status: u16, code: &str, is_deleted: bool) -> Answer {
+        let body = serde_json::json!({"error": {"code": code}}).to_string().into();
+        let response = Response { status, txid: None, body };
+        let answer = async { Ok::<_, Failure>(Answer::of(&response, async { Some(is_deleted) }).await) };
+        wait_for(answer).unwrap().unwrap()
+    }
+
+    #[test]
+    fn a_node_with_a_fast_clock_deletes_no_payload() {
+        assert!(matches!(answer(410, "PayloadDeleted", false), Answer::Later));
+        assert!(matches!(answer(410, "PayloadDeleted", true), Answer::Final(Verdict::Deleted)));
+    }
+
+    #[test]
+    fn a_busy_node_may_have_the_content() {
+        assert!(matches!(answer(503, "DiskStalled", false), Answer::Later));
+        assert!(matches!(answer(503, "ContentMissing", false), Answer::Missing));
+    }
+}

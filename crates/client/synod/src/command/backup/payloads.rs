@@ -12,12 +12,13 @@ use synod_host::SealedKind;
 use synod_types::Seqno;
 use synod_types::boundary::SealedFiles;
 
+use super::check::some_of;
 use super::contents::{Contents, Fingerprint, Payload};
-use super::network::Verdict;
+use super::network::{Holder, Verdict};
 use super::sealed_file::{numbers, read_whole, size_of_file, unless_removed};
 use super::source::Source;
 use super::target::Target;
-use crate::failure::Failure;
+use crate::failure::{Failure, Hint};
 use crate::output;
 
 /// What a backup has done with the payloads. Programs rely on the field names.
@@ -42,8 +43,37 @@ pub(super) struct Expected {
     pub verdicts: BTreeMap<u64, Verdict>,
 }
 
+impl Expected {
+    /// Asks the `holder` what the copy with these `contents` must have.
+    ///
+    /// Any actor can name a holder and then send no content, which must not make that holder's backups fail. So the copy need not have
+    /// a payload that its node has never received, unless the copy has had it, or another node has it.
+    pub fn ask(holder: &Holder, source: &Source, target: &Target, contents: &Contents) -> Result<Self, Failure> {
+        // Before the verdicts, so that a content that arrives after its verdict is left to the next backup.
+        let received = source.received_payloads();
+        let verdicts = holder.verdicts(&open_questions(target, contents, &holder.held))?;
+        let mut unseen = holder.held.clone();
+        unseen.retain(|id| verdicts.get(id) == Some(&Verdict::Missing));
+        unseen.retain(|id| contents.payloads.get(id).is_none_or(|listed| listed.fingerprint().is_none()));
+        if unseen.is_empty() {
+            return Ok(Self { held: Some(holder.held.clone()), verdicts });
+        }
+        let undelivered = match received.hint("make that file of the node's ledger readable")? {
+            Some(received) => holder.on_no_other_node(&unseen - &received)?,
+            None => BTreeSet::new(),
+        };
+        if !undelivered.is_empty() {
+            eprintln!(
+                "note: the copy has no content for the payloads {}: the node has never received it, and no running node has it",
+                some_of(&undelivered)
+            );
+        }
+        Ok(Self { held: Some(&holder.held - &undelivered), verdicts })
+    }
+}
+
 /// The payloads about which to ask the node: the `held` ones without a checked copy, and those that may be deleted.
-pub(super) fn open_questions(target: &Target, contents: &Contents, held: &BTreeSet<u64>) -> BTreeSet<u64> {
+fn open_questions(target: &Target, contents: &Contents, held: &BTreeSet<u64>) -> BTreeSet<u64> {
     let stored = Version::complete(&target.listing(), KIND);
     let is_settled = |id: &u64| match contents.payloads.get(id) {
         Some(Payload::Checked(_)) if contents.damaged.contains(&KIND.file_name(*id)) => false,

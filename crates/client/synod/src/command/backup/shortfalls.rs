@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use synod_governance::gate::Gate;
 use synod_types::TxId;
 
-use super::check::{Extent, FileFaults, random_below, some_of};
+use super::check::{Extent, FileFaults, some_of};
 use super::contents::{Contents, Payload};
-use super::copy::Chunk;
+use super::copy::{Chunk, Unusable};
 use super::network::NetworkState;
 use super::payloads::stored_files;
 use super::refusals::describe;
 use super::target::Target;
+use crate::command::key_holders::SHARE_KEY_HINT;
 use crate::failure::{Failure, NOT_CONFIRMED};
 
 /// Why a backup has not reached its goal.
@@ -56,7 +57,7 @@ impl Shortfalls {
                 format!(
                     "the copy cannot recover the network: {missing} more owner(s) of nodes must register a share key"
                 ),
-                "let each of them run synod share new, and let members accept its proposal; then back up again",
+                format!("{SHARE_KEY_HINT}; then back up again"),
             );
         }
     }
@@ -75,9 +76,9 @@ impl Shortfalls {
         }
     }
 
-    /// Checks the files in `target`, whose ledger ends with `last`. It reads only a sample of the older ones.
-    pub fn check_files(&mut self, target: &Target, last: TxId) -> Result<FileFaults, Failure> {
-        let faults = FileFaults::find(&target.store()?, last, Extent::Sample)?;
+    /// Checks the files in `target`, whose ledger ends with `last`. It reads those that are `due`.
+    pub fn check_files(&mut self, target: &Target, last: TxId, due: &BTreeSet<String>) -> Result<FileFaults, Failure> {
+        let faults = FileFaults::find(&target.store()?, last, Extent::Named(due))?;
         if let Some(mut contents) = Contents::intact_in(target)?
             && contents.damaged != faults.damaged
         {
@@ -91,29 +92,20 @@ impl Shortfalls {
         Ok(faults)
     }
 
-    /// Compares the records of the ledger in `target` with their checksums: in one random file, and in those that were damaged last time.
-    pub fn check_some_chunks(&mut self, target: &Target) -> Result<(), Failure> {
-        let contents = Contents::intact_in(target)?;
+    /// Reads the files of the ledger in `target` that are `due`. Their records must match their checksums, and reach the next file.
+    pub fn check_chunks(&mut self, target: &Target, due: &BTreeSet<String>) {
         let files = target.chunks();
-        let sampled = random_below(files.len());
-        let mut damaged: BTreeSet<String> = BTreeSet::new();
-        for (place, file) in files.iter().enumerate() {
-            let was_damaged = contents.as_ref().is_some_and(|contents| contents.damaged_chunks.contains(&file.name()));
-            if place != sampled && !was_damaged {
-                continue;
-            }
-            if let Err(why) = Chunk::read(file) {
-                self.add_fault(describe(&file.path, &why), REMOVE_DAMAGED);
-                damaged.insert(file.name());
-            }
+        let deleted_end = target.deleted_end();
+        for (place, file) in files.iter().enumerate().filter(|(_, file)| due.contains(&file.name())) {
+            // The deleted part is no gap.
+            let next = files.get(place + 1).map(|next| next.first_index).filter(|next| Some(*next) != deleted_end);
+            let why = match Chunk::read(file) {
+                Ok(chunk) if next.is_some_and(|next| chunk.next_index() < next) => Unusable::Gap,
+                Ok(_) => continue,
+                Err(why) => why,
+            };
+            self.add_fault(describe(&file.path, &why), REMOVE_DAMAGED);
         }
-        if let Some(mut contents) = contents
-            && contents.damaged_chunks != damaged
-        {
-            contents.damaged_chunks = damaged;
-            contents.save(target)?;
-        }
-        Ok(())
     }
 
     /// Prints all but one of them, and returns that one. A fault decides the exit status.
@@ -135,4 +127,4 @@ pub(super) fn reaches(last: TxId, committed: TxId) -> bool {
 const REMOVE_DAMAGED: &str = "remove each damaged file from the copy, and back up again";
 
 const RESTORE_PAYLOAD: &str = "the node lacks these payloads too: let another holder's node run, or copy their files from another backup \
-     to the node's ledger/payloads; if a content is lost for good or was never sent, run synod payload delete";
+     to the node's ledger/payloads; if a content is lost for good, run synod payload delete";

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use synod_daemon::ledger_files::{Folder, LedgerStore, Location, Mark, is_same_directory, locate, url_of};
 use synod_daemon::node_dir::DISK;
 use synod_daemon::setup::path;
-use synod_host::{RecordReader, SealedKind};
+use synod_host::{RecordReader, SealedKind, received_payloads};
 use synod_types::LogIndex;
 use synod_types::boundary::SealedFiles;
 
@@ -120,6 +120,14 @@ impl Source {
         match self {
             Self::Directory(store) => RecordReader::Directory(store.folder().place().into()).deleted_payloads(),
             Self::Vm(node) => node.deleted_payloads(),
+        }
+    }
+
+    /// The payloads that the node has ever stored; `None` for a VM, which does not record them.
+    pub fn received_payloads(&self) -> io::Result<Option<BTreeSet<u64>>> {
+        match self {
+            Self::Directory(store) => received_payloads(store.folder().place()).map(Some),
+            Self::Vm(_) => Ok(None),
         }
     }
 }

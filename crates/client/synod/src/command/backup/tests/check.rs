@@ -78,3 +78,19 @@ fn a_backup_without_a_list_passes_and_gets_one() {
     fs::remove_dir_all(copy.path().join("payloads")).unwrap();
     assert_eq!(sentences(&copy), "copy lacks payloads/2.sealed");
 }
+
+#[test]
+fn a_backup_finds_damage_in_any_older_file_of_the_ledger() {
+    let node = ledger("11|11|11|11|11|11|11111");
+    for first_index in [1, 3, 5, 7] {
+        let copy = tempfile::tempdir().unwrap();
+        run(copy.path(), node.path()).unwrap();
+        let name = file_name(LogIndex(first_index));
+        let mut bytes = fs::read(copy.path().join(&name)).unwrap();
+        bytes[200] ^= 1;
+        fs::write(copy.path().join(&name), bytes).unwrap();
+        for _ in 0..2 {
+            assert!(run(copy.path(), node.path()).unwrap_err().contains(&name));
+        }
+    }
+}
