@@ -3,6 +3,7 @@
 //! The stored record keeps all holders, because a deletion must be confirmed by all nodes that ever had the file. A holder that has
 //! removed its copy only lacks its entry in [`HELD`]. So the removal needs no state quota.
 
+use synod_companion::payloads::without_former_holders;
 use synod_kv::{Lookup, Map, Tx};
 use synod_types::ActorId;
 
@@ -34,9 +35,9 @@ pub fn has_removed(view: &impl Lookup, actor: ActorId, id: u64, record: &Record)
 }
 
 /// The stored `record` without the holders that have removed their copies.
-pub fn with_current_holders(view: &impl Lookup, id: u64, mut record: Record) -> Record {
+pub fn with_current_holders(view: &impl Lookup, id: u64, record: Record) -> Record {
     if record.deleted_by().is_none() && OWN_COPIES.has(view, &()) {
-        record.content.holders.retain(|holder| HELD.has(view, &(*holder, id)));
+        return without_former_holders(view, id, record);
     }
     record
 }

@@ -25,7 +25,7 @@ mod settings;
 use std::sync::Arc;
 
 use serde_json::Value;
-use synod_companion::payloads::{Call, HOLDERS_MAX};
+use synod_companion::payloads::{Call, HELD, HOLDERS_MAX, RECORDS, held_by};
 pub use synod_companion::payloads::{Content, NAME, PAYLOAD_BYTES_MAX, Record, Refusal};
 use synod_crypto::sha256;
 use synod_kv::{Lookup, Map, Tx};
@@ -95,19 +95,8 @@ fn has_records(view: &impl Lookup) -> bool {
     RECORDS.range(view, ..).next().is_some()
 }
 
-/// The IDs of the payloads that the nodes of `holder` must store, ascending.
-fn held_by(view: &impl Lookup, holder: ActorId) -> impl Iterator<Item = u64> {
-    HELD.range(view, (holder, 0)..=(holder, u64::MAX)).flatten().map(|((_, id), _)| id)
-}
-
-/// By [ID](ids).
-static RECORDS: Map<u64, Record> = Map::from_static("payloads.records");
-
 /// Each reader with the IDs of its payloads.
 static READERS: Map<(ActorId, u64), bool> = Map::from_static("payloads.readers");
-
-/// Each holder with the IDs of the payloads that its nodes must store.
-static HELD: Map<(ActorId, u64), bool> = Map::from_static("payloads.held");
 
 /// Author to the bytes that count towards its quota.
 static USED: Map<ActorId, u64> = Map::from_static("payloads.used");

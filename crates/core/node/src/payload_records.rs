@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use synod_companion::payloads::Record;
-use synod_kv::{Entry, Map, MapName, State, WriteSet};
+use synod_companion::payloads::{HELD, RECORDS, Record, held_by, without_former_holders};
+use synod_kv::{Entry, MapName, State, WriteSet};
 use synod_types::{ActorId, Seqno};
 use synod_worker::Apply;
 
@@ -30,12 +30,8 @@ impl PayloadRecords {
     /// The payloads that the nodes of `holder` must store. Their records omit the holders that have removed their copies.
     pub fn held_by(&self, holder: ActorId) -> HeldPayloads {
         // Only a lying leader writes a malformed entry, and the adapter skips it too.
-        let ids = HELD.range(&self.0, (holder, 0)..=(holder, u64::MAX)).flatten().map(|((_, id), _)| id);
-        let mut held: HeldPayloads = ids.filter_map(|id| Some((id, RECORDS.get(&self.0, &id).ok()??))).collect();
-        for (id, record) in &mut held {
-            record.content.holders.retain(|other| HELD.has(&self.0, &(*other, *id)));
-        }
-        held
+        let records = held_by(&self.0, holder).filter_map(|id| Some((id, RECORDS.get(&self.0, &id).ok()??)));
+        records.map(|(id, record)| (id, without_former_holders(&self.0, id, record))).collect()
     }
 
     fn write(&mut self, map: &str, key: &[u8], value: Option<&[u8]>) {
@@ -49,7 +45,3 @@ impl PayloadRecords {
         self.0.apply(&writes, Seqno(1));
     }
 }
-
-// Ledgers contain these names, so the adapter cannot change them.
-static RECORDS: Map<u64, Record> = Map::from_static("payloads.records");
-static HELD: Map<(ActorId, u64), bool> = Map::from_static("payloads.held");

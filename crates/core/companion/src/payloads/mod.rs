@@ -2,11 +2,13 @@
 //! queries, and has the companions that repair a node's files.
 
 mod call;
+mod holders;
 mod query;
 mod record;
 mod refusal;
 
 pub use self::call::Call;
+pub use self::holders::{HELD, RECORDS, held_by, without_former_holders};
 pub use self::query::{NodeOwners, PayloadIds, PayloadQuery, read_record, read_subset};
 pub use self::record::{Content, Record};
 pub use self::refusal::Refusal;
