@@ -163,7 +163,7 @@ coded! {
         #[error("the action changes nothing")]
         NothingChanges => "remove the action",
         /// The action would undo a decision that its author or its voters have not seen.
-        #[error("the setting that this action replaces has changed since the proposal was written")]
+        #[error("the setting that this action replaces has changed since the proposal was written, or it is a new entry in a proposal from before the vote on the protocol")]
         SettingsChanged => "make the change again, starting from the settings in force, and submit a new proposal",
         /// Omitted keys would return to their defaults. Only a node's check before the vote returns this.
         #[error("the settings of adapter {name:?} omit keys that are in force: {keys}", name = name.as_str())]
