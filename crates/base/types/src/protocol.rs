@@ -203,6 +203,8 @@ features! {
         FoundingDefaults,
         /// The service gets a new key when an organisation loses its last node.
         RotationAfterOperator,
+        /// Nodes serve the constitution with the setting `hybrid_keys`, and with their encryption keys.
+        WholeConstitution,
     }
 }
 

@@ -12,13 +12,12 @@ mod proposal;
 mod reasons;
 mod rules;
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use synod_types::{Digest, Seqno, Time, TxId};
 
 use crate::constitution::Constitution;
 use crate::document::{Change, to_toml};
+use crate::protocol::Feature;
 use crate::tables::{ProposalId, Read, Tables};
 
 pub use crate::proposals::replaced_settings::SettingsChange;
@@ -83,13 +82,17 @@ pub struct ConstitutionView {
 /// # Errors
 /// If another version of the code wrote the tables.
 pub fn constitution(tables: Tables<'_>, as_of: &AsOf<'_>) -> Read<Option<ConstitutionView>> {
-    let constitution = Constitution::from_state(tables.0)?;
-    Ok(constitution.map(|constitution| ConstitutionView {
+    let Some(mut constitution) = Constitution::from_state(tables.0)? else { return Ok(None) };
+    if !constitution.has(Feature::WholeConstitution) {
+        // Clients of release 0.2.0 refuse keys that they do not know. The status shows the setting.
+        constitution.hybrid_keys = None;
+        constitution.encryption_keys.clear();
+    }
+    Ok(Some(ConstitutionView {
         network: as_of.network.to_hex(),
         txid: as_of.txid.to_string(),
         time: as_of.time.0,
-        // Released clients refuse keys that they do not know, and every new network has these. The status shows the setting.
-        toml: to_toml(&Constitution { hybrid_keys: None, encryption_keys: BTreeMap::new(), ..constitution }),
+        toml: to_toml(&constitution),
     }))
 }
 

@@ -5,7 +5,7 @@ use synod_crypto::{AUDITOR_CERTIFICATE_TAG, ActorKey, DecryptionKey, EncryptionK
 use synod_governance::bounded::Blob;
 use synod_governance::entries::{CertificateDer, Part};
 use synod_governance::hybrid_keys::ShareKeyParts;
-use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7};
+use synod_governance::protocol::{PROTOCOL_6, PROTOCOL_7, PROTOCOL_8};
 use synod_governance::*;
 use synod_types::NodeId;
 
@@ -80,6 +80,20 @@ fn switched() -> World {
     report(&mut world, &hybrid("vn1")).unwrap();
     accept(&mut world, vec![switch(Some(true))]);
     world
+}
+
+#[test]
+fn nodes_serve_the_keys_from_protocol_8_on() {
+    let served = |world: &World| {
+        let as_of = view::AsOf { network: NETWORK, txid: Default::default(), time: world.time, txid_of: &|_| None };
+        let toml = view::constitution(world.tables(), &as_of).unwrap().unwrap().toml;
+        let constitution = document::Document::parse(&toml).unwrap().constitution().clone();
+        (constitution.hybrid_keys, constitution.encryption_keys.len())
+    };
+    let mut world = switched();
+    assert_eq!(served(&world), (None, 0));
+    accept(&mut world, vec![Action::SetProtocol(SetProtocol { number: PROTOCOL_8 })]);
+    assert_eq!(served(&world), (Some(true), 1));
 }
 
 #[test]

@@ -80,7 +80,8 @@ fn an_older_network_needs_protocol_7_and_a_vote() {
     let older =
         shown.replace(r#","revision":4"#, "").replace(r#", "revision": 2"#, "").replace(r#", "expiry": true"#, "");
     let older = older.replace(r#"{"deletions": true}"#, "").replace("protocol = 8", "protocol = 6");
-    let lines = older.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
+    let of_template = ["public_key", "claims", "encryption_key", "hybrid_keys"];
+    let lines = older.lines().filter(|line| !of_template.iter().any(|key| line.starts_with(key)));
     let folder = template.dir.parent().unwrap();
     let file = folder.join("older.toml");
     fs::write(&file, lines.collect::<Vec<_>>().join("\n")).unwrap();

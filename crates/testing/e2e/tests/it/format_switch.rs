@@ -21,7 +21,8 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     let constitution = constitution.replace(r#"{"deletions": true}"#, "");
     let template = template.stop();
     let folder = template.dir.parent().unwrap();
-    let lines = constitution.lines().filter(|line| !line.starts_with("public_key") && !line.starts_with("claims"));
+    let of_template = ["public_key", "claims", "encryption_key", "hybrid_keys"];
+    let lines = constitution.lines().filter(|line| !of_template.iter().any(|key| line.starts_with(key)));
     let lines: Vec<_> = lines.map(|line| if line.starts_with("protocol =") { "protocol = 4" } else { line }).collect();
     fs::write(folder.join("old.toml"), lines.join("\n")).unwrap();
     let (file, identity) = (folder.join("old.toml"), template.dir.join("members/member-1"));

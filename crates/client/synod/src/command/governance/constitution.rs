@@ -62,8 +62,11 @@ async fn compare(args: &ConstitutionDiffArgs, kits: &[AdapterKit], json: bool) -
     let mut in_force = parse(&view.toml)?;
     let mut expected =
         read_expected(&args.file, Some(&in_force), kits).map_err(|refused| refused.into_failure(&args.file))?;
-    // The nodes' document omits this setting, so it is compared with their status, if the file states it.
-    if expected.hybrid_keys.is_some() {
+    if expected.hybrid_keys.is_none() {
+        // The founding chooses this setting, unless the file states it.
+        in_force.hybrid_keys = None;
+    } else if in_force.hybrid_keys.is_none() {
+        // Before protocol 8, the nodes' document omits the setting, and only their status shows it.
         let mut is_on = true;
         for (node, status) in session.governance.client().statuses().await {
             let status = status
