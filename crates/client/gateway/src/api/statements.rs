@@ -13,12 +13,12 @@ use synod_describe::pasted_keys::{check_actions, check_rule, redact};
 use synod_governance::bounded::{Blob, List, Note, TextBlob};
 use synod_governance::limits::CHAIN_CERTIFICATES_MAX;
 use synod_governance::protocol::Feature;
-use synod_governance::statement::{Body, pinned_nonce, proposal_digest};
+use synod_governance::statement::{Body, pinned_nonce, pinned_seqno, proposal_digest};
 use synod_governance::view::{ProposalView, RequestResult};
 use synod_governance::{
     Action, BallotBody, Constitution, ProposalBody, Request, RuleBody, RuleRemovalBody, WithdrawalBody,
 };
-use synod_types::Encode as _;
+use synod_types::{Encode as _, Seqno, TxId};
 
 use super::governance::Choice;
 use super::route::{Json, NoParameters, Route, routes};
@@ -128,39 +128,58 @@ async fn dry_run(cx: Context<'_>, _: NoParameters, Json(new): Json<NewProposal>)
     parse(&cx.governance().dry_run(&checked_proposal(cx, new, &own_signer(cx).await?).await?.actions).await?.body)
 }
 
-/// Each attempt has another signature, so nodes refuse a repetition. The caller then gets the first proposal, which has the same nonce.
-/// If the settings have changed in between, the repetition has other actions, and the refusal stands.
+/// Each attempt has another signature, so nodes refuse a repetition. The caller then gets the first proposal, whose nonce has the same
+/// end. If the settings have changed in between, the repetition has other actions, and the refusal stands.
 async fn propose(cx: Context<'_>, write: Write, Json(new): Json<NewProposal>) -> Result<Submitted, ApiError> {
     let signer = own_signer(cx).await?;
     let mut body = checked_proposal(cx, new, &signer).await?;
     if let Some(id) = &write.request_id {
-        let derived = id.derive("proposal");
-        // A later attempt reads a later constitution, so this nonce names no transaction.
-        body.nonce = if Feature::PinnedSettings.is_in(signer.constitution.protocol_number()) {
-            pinned_nonce(None, derived[..6].try_into().expect("six bytes"))
-        } else {
-            Blob::new(derived[..16].to_vec()).expect("sixteen bytes")
-        };
+        body.nonce = nonce_of_request(id, &signer, signer.read_at);
     }
     let request = Request::Propose(signer.sign(&body, &cx.state.client.identity())?);
-    match submit(cx, request, write.request_id).await {
-        Err(error) if ["ProposalKnown", "RequestIdReused"].contains(&error.code()) => {
-            let id = find_proposal(cx, proposal_digest(&signer.network, &body)).await?.ok_or(error)?;
-            let view = cx.governance().proposal(id).await?.view;
+    match (submit(cx, request, write.request_id.clone()).await, &write.request_id) {
+        (Err(error), Some(id)) if ["ProposalKnown", "RequestIdReused"].contains(&error.code()) => {
+            let view = find_first_attempt(cx, id, &signer, body).await?.ok_or(error)?;
             Submitted::earlier(view.summary.submitted.txid.as_deref(), &view)
         }
-        result => result,
+        (result, _) => result,
     }
 }
 
-/// The ID of the proposal with this digest.
-async fn find_proposal(cx: Context<'_>, digest: synod_types::Digest) -> Result<Option<u64>, ApiError> {
-    let digest = digest.to_hex();
+/// The nonce of the proposal with the request ID `id`, in an attempt that has read the constitution at `read_at`.
+fn nonce_of_request(id: &RequestId, signer: &Signer, read_at: Option<Seqno>) -> Blob<16> {
+    let derived = id.derive("proposal");
+    if Feature::PinnedSettings.is_in(signer.constitution.protocol_number()) {
+        pinned_nonce(read_at, derived[..6].try_into().expect("six bytes"))
+    } else {
+        Blob::new(derived[..16].to_vec()).expect("sixteen bytes")
+    }
+}
+
+/// The proposal that an earlier attempt with `id` has submitted. It equals `body`, except for the transaction in its nonce.
+async fn find_first_attempt(
+    cx: Context<'_>,
+    id: &RequestId,
+    signer: &Signer,
+    mut body: ProposalBody,
+) -> Result<Option<ProposalView>, ApiError> {
+    let proposer = signer.actor.to_hex();
+    // No attempt runs before the transaction in its expiry, so older proposals need no look.
+    let earliest = id.parse().expiry.or(cx.expiry).map_or(Seqno(0), |expiry| expiry.after);
     let mut after = 0;
     loop {
         let page = cx.governance().proposals(Which::All, after).await?.view;
-        if let Some(found) = page.proposals.iter().find(|proposal| proposal.digest == digest) {
-            return Ok(Some(found.id));
+        for summary in page.proposals.iter().filter(|summary| summary.proposer == proposer) {
+            let submitted = summary.submitted.txid.as_deref().and_then(|txid| txid.parse::<TxId>().ok());
+            if submitted.is_some_and(|txid| txid.seqno <= earliest) {
+                continue;
+            }
+            let view = cx.governance().proposal(summary.id).await?.view;
+            let read_at = Blob::<16>::from_hex(&view.nonce).and_then(|nonce| pinned_seqno(&nonce));
+            body.nonce = nonce_of_request(id, signer, read_at);
+            if proposal_digest(&signer.network, &body).to_hex() == summary.digest {
+                return Ok(Some(view));
+            }
         }
         match page.next {
             Some(next) if next > after => after = next,
@@ -258,7 +277,7 @@ async fn submit(cx: Context<'_>, request: Request, id: Option<RequestId>) -> Res
 }
 
 impl Submitted {
-    fn new(txid: Option<synod_types::TxId>, result: RequestResult) -> Result<Self, ApiError> {
+    fn new(txid: Option<TxId>, result: RequestResult) -> Result<Self, ApiError> {
         Ok(Self { txid: TransactionId::of(txid)?, proposal: result.proposal, status: result.status })
     }
 

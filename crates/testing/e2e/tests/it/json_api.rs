@@ -4,6 +4,9 @@ use std::fs;
 
 use serde_json::{Value, json};
 use synod_e2e::{Sandbox, wait_until};
+use synod_governance::bounded::Blob;
+use synod_governance::statement::pinned_seqno;
+use synod_types::TxId;
 
 use crate::gateway::Gateway;
 
@@ -225,6 +228,11 @@ fn members_vote_with_their_own_keys_or_the_gateways() {
     let expiring_after = |seconds: u64| json!({"actions": [{"action": "set_proposal_expiry", "seconds": seconds}]});
     let submitted = second.ok(&once, expiring_after(86_400));
     assert_eq!(submitted["proposal"], 2);
+    // The nonce names the settings that the gateway has read, so that a decision before the submission makes the proposal fail.
+    let shown = sandbox.synod(&["proposal", "show", "2", "--json"]).succeeded().json();
+    let nonce = Blob::<16>::from_hex(shown["nonce"].as_str().unwrap()).unwrap();
+    let txid: TxId = submitted["txid"].as_str().unwrap().parse().unwrap();
+    assert!(pinned_seqno(&nonce).unwrap() < txid.seqno, "{shown}");
     assert_eq!(second.ok(&once, expiring_after(86_400)), submitted);
     second.refuses(&once, expiring_after(90_000), 422, "RequestIdReused");
     assert_eq!(second.sign_and_submit("members/member-2", json!({"withdrawal": 2}))["status"], "Withdrawn");
