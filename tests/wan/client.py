@@ -51,7 +51,7 @@ class Client:
         response = self.request("GET", "/node/commit", headers={"synod-consistency": "linearizable"})
         if not response.is_ok() or response.txid is None:
             return None
-        return f"{os.urandom(16).hex()}-{response.txid.partition('.')[2]}"
+        return f"{os.urandom(16).hex()}-{response.txid}"
 
     def get(self, key: int, *, linearizable: bool = True) -> Response:
         headers = {"synod-consistency": "linearizable"} if linearizable else {}

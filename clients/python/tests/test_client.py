@@ -295,7 +295,7 @@ class Connections(Case):
         with proxy(lambda *_: (statuses.pop(0), b"<html>")) as url, Client(url) as client:
             unknown, refused = (self.refuses("HttpError", client.put_message, 3, "") for _ in range(2))
         self.assertEqual((unknown.may_have_run, refused.may_have_run), (True, False))
-        self.assertRegex(unknown.request_id, r"^[0-9a-f]{32}-\d+-\d+$")
+        self.assertRegex(unknown.request_id, r"^[0-9a-f]{32}-\d+\.\d+-\d+$")
         self.assertIn("may have run", unknown.hint)
 
     def test_a_silent_connection_is_replaced_and_the_id_kept(self) -> None:
@@ -334,7 +334,7 @@ class Connections(Case):
     def test_no_id_gets_a_fresh_expiry(self) -> None:
         first.put_message(3, "kept")
         self.refuses("ArgumentNotValid", first.put_message, 3, "without an expiry", request_id="cd" * 16)
-        not_current = f"{'cd' * 16}-999999-{int(time.time())}"
+        not_current = f"{'cd' * 16}-2.999999-{int(time.time())}"
         error = self.refuses("RequestExpired", first.put_message, 3, "not current", request_id=not_current)
         self.assertTrue(error.may_have_run and "declined" not in str(error), error)
         self.assertEqual(first.get_message(3).text, "kept")

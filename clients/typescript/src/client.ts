@@ -370,7 +370,7 @@ export class Client {
 
   async #once({ requestId }: WriteOptions): Promise<{ request_id: string }> {
     if (!requestId) return { request_id: await this.newRequestId() };
-    if (/^[0-9a-f]{32}-\d+-\d+$/i.test(requestId)) return { request_id: requestId };
+    if (/^[0-9a-f]{32}-\d+\.\d+-\d+$/i.test(requestId)) return { request_id: requestId };
     const hint = "take the ID from newRequestId(), or from the error of the write that you repeat";
     throw new SynodError("ArgumentNotValid", "the request ID has no expiry", hint);
   }

@@ -868,8 +868,6 @@ export interface components {
         };
         /** @description A write that keeps its request ID runs at most once, however late it is repeated. */
         Expiries: {
-            /** @description The same expiry as a value of the header `synod-expiry`, for all attempts of a new ID that has only 32 digits. */
-            new_request: string;
             /** @description A new ID. For further writes in the next seconds, replace its first 32 digits with other random ones. */
             request_id: components["schemas"]["RequestId"];
         };

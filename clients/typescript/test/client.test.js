@@ -203,7 +203,7 @@ test("an error says when a write may have run", async (t) => {
   const unknown = await refuses("HttpError", client.putMessage(3, ""));
   const refused = await refuses("HttpError", client.putMessage(3, ""));
   assert.deepEqual([unknown.mayHaveRun, refused.mayHaveRun], [true, false]);
-  assert.match(unknown.requestId, /^[0-9a-f]{32}-\d+-\d+$/);
+  assert.match(unknown.requestId, /^[0-9a-f]{32}-\d+\.\d+-\d+$/);
   assert.match(unknown.hint, /may have run/);
 });
 
@@ -235,7 +235,7 @@ test("another client repeats a write with the ID in its error", async (t) => {
 test("no ID gets a fresh expiry", async () => {
   await first.putMessage(3, "kept");
   await refuses("ArgumentNotValid", first.putMessage(3, "without an expiry", { requestId: "cd".repeat(16) }));
-  const requestId = `${"cd".repeat(16)}-999999-${Math.floor(Date.now() / 1000)}`;
+  const requestId = `${"cd".repeat(16)}-2.999999-${Math.floor(Date.now() / 1000)}`;
   const error = await refuses("RequestExpired", first.putMessage(3, "not current", { requestId }));
   assert.ok(error.mayHaveRun && !error.message.includes("declined"), error);
   assert.equal((await first.getMessage(3)).text, "kept");

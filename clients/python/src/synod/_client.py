@@ -401,7 +401,7 @@ class Client:
     def _once(self, request_id: str | None) -> str:
         if not request_id:
             return self.new_request_id()
-        if not re.fullmatch(r"[0-9a-fA-F]{32}-[0-9]+-[0-9]+", request_id):
+        if not re.fullmatch(r"[0-9a-fA-F]{32}-[0-9]+\.[0-9]+-[0-9]+", request_id):
             hint = "take the ID from new_request_id(), or from the error of the write that you repeat"
             raise SynodError("ArgumentNotValid", "the request ID has no expiry", hint)
         return request_id

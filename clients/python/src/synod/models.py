@@ -15,8 +15,6 @@ class Expiries:
 
     request_id: str
     """A new ID. For further writes in the next seconds, replace its first 32 digits with other random ones."""
-    new_request: str
-    """The same expiry as a value of the header `synod-expiry`, for all attempts of a new ID that has only 32 digits."""
 
 
 @dataclass(frozen=True)

@@ -5,9 +5,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::tolerances::{NEW_REQUEST_LIFETIME, POSSIBLE_RETRY_LIFETIME};
-use crate::{Seqno, encode_fields};
+use crate::{Seqno, TxId, View};
 
-/// When a write expires. Its text is `seqno+seconds`.
+/// When a write expires. Its text is `seqno+seconds`, which omits the view.
 ///
 /// A leader executes the write only after the transaction `after`, and only while the first block behind that transaction is at
 /// most `seconds` old. Request IDs age by the same measure. So the leader still knows the ID of every copy that was executed.
@@ -25,18 +25,26 @@ pub struct Expiry {
     pub after: Seqno,
     /// The lifetime. Nodes shorten it to the time for which they remember request IDs.
     pub seconds: u8,
+    /// The view of the transaction `after`. If the network loses that transaction, another one gets its seqno, in a later view. The
+    /// write then stays expired. Clients of release 0.3.0 name no view.
+    pub view: Option<View>,
 }
 
 impl Expiry {
     /// The expiry of a request that was never sent before. All of its copies must have this one.
+    pub const fn after_transaction(latest: TxId) -> Self {
+        Self { view: Some(latest.view), ..Self::of_new_request(latest.seqno) }
+    }
+
+    /// Like [`Self::after_transaction`], without the view.
     pub const fn of_new_request(latest: Seqno) -> Self {
-        Self { after: latest, seconds: NEW_REQUEST_LIFETIME.as_secs() as u8 }
+        Self { after: latest, seconds: NEW_REQUEST_LIFETIME.as_secs() as u8, view: None }
     }
 
     /// The expiry of a request that may repeat one with another expiry, or with none. The first attempt must be at most
     /// [`RETRY_TIME_MAX`](crate::limits::RETRY_TIME_MAX) older than the transaction `latest`.
     pub const fn of_possible_retry(latest: Seqno) -> Self {
-        Self { after: latest, seconds: POSSIBLE_RETRY_LIFETIME.as_secs() as u8 }
+        Self { after: latest, seconds: POSSIBLE_RETRY_LIFETIME.as_secs() as u8, view: None }
     }
 
     /// The lifetime as a duration.
@@ -44,8 +52,6 @@ impl Expiry {
         Duration::from_secs(self.seconds as u64)
     }
 }
-
-encode_fields! { Expiry { after, seconds } }
 
 impl fmt::Display for Expiry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -69,7 +75,7 @@ impl FromStr for Expiry {
         }
         let after = after.parse().map_err(|_| ParseExpiryError)?;
         let seconds = seconds.parse().map_err(|_| ParseExpiryError)?;
-        Ok(Self { after: Seqno(after), seconds })
+        Ok(Self { after: Seqno(after), seconds, view: None })
     }
 }
 

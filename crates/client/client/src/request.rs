@@ -130,13 +130,18 @@ impl Request {
             out.extend_from_slice(id.digits.to_hex().as_bytes());
             out.extend_from_slice(b"\r\n");
         }
-        // Nodes of all releases understand the expiry in a header of its own.
+        // Nodes of all releases understand the expiry in a header of its own. Those of release 0.3.0 ignore the header with the view.
         if let Some(expiry) = self.id.and_then(|id| id.expiry) {
             out.extend_from_slice(b"synod-expiry: ");
             decimal(expiry.after.0, out);
             out.extend_from_slice(b"+");
             decimal(expiry.seconds.into(), out);
             out.extend_from_slice(b"\r\n");
+            if let Some(view) = expiry.view {
+                out.extend_from_slice(b"synod-expiry-view: ");
+                decimal(view.0, out);
+                out.extend_from_slice(b"\r\n");
+            }
         }
         if let Some(txid) = self.at_least {
             out.extend_from_slice(b"synod-at-least: ");

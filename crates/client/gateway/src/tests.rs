@@ -113,11 +113,12 @@ async fn a_write_takes_the_headers_of_a_node_and_names_its_expiry() {
     assert_eq!(node.seen().last().unwrap().header("synod-request-id"), Some(id.as_str()));
 
     // The header renews no ID that has an expiry.
-    let issued = format!("{id}-2-1800000000");
+    let issued = format!("{id}-1.2-1800000000");
     let headers = format!("content-type: application/json\r\nsynod-expiry: 3+60\r\nsynod-request-id: {issued}\r\n");
     let answer = ask_for(&mut stream, "PUT /v1/log/1", &headers, br#"{"message":"m"}"#).await;
     assert!(answer.body.contains(r#""code":"RequestExpired""#), "{}", answer.body);
     assert_eq!(node.seen().last().unwrap().header("synod-expiry"), Some("2+60"));
+    assert_eq!(node.seen().last().unwrap().header("synod-expiry-view"), Some("1"));
 }
 
 #[tokio::test]

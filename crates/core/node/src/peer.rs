@@ -22,8 +22,8 @@ use synod_threshold::SealedHistoryShare;
 use synod_types::codec::DecodeReason;
 use synod_types::codec::field::{Blob, FieldCodec, ListOf};
 use synod_types::{
-    ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, LogIndex, NodeId, Quorums, Seqno, Time, TxId, View,
-    encode_fields, limits,
+    ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Expiry, LogIndex, NodeId, Quorums, Seqno, Time,
+    TxId, View, encode_fields, limits,
 };
 use synod_worker::{Reply, SPECULATION_BYTES_MAX};
 
@@ -167,12 +167,37 @@ impl Encode for PeerMessage {
         }
         WITH_EXPIRIES.encode(out);
         self.encode_without_expiries(out);
-        forwarded.iter().for_each(|request| request.expiry.encode(out));
+        forwarded.iter().for_each(|request| encode_expiry(request.expiry, out));
     }
 }
 
 /// Precedes a message with forwarded requests, if their expiries follow it. From protocol 7 on.
 const WITH_EXPIRIES: u8 = 40;
+
+const NO_EXPIRY: u8 = 0;
+const EXPIRY_WITHOUT_VIEW: u8 = 1;
+/// From protocol 8 on.
+const EXPIRY_WITH_VIEW: u8 = 2;
+
+fn encode_expiry(expiry: Option<Expiry>, out: &mut Encoder) {
+    let Some(Expiry { after, seconds, view }) = expiry else { return NO_EXPIRY.encode(out) };
+    match view {
+        Some(view) => (EXPIRY_WITH_VIEW, view).encode(out),
+        None => EXPIRY_WITHOUT_VIEW.encode(out),
+    }
+    (after, seconds).encode(out);
+}
+
+fn decode_expiry(input: &mut Decoder<'_>) -> Result<Option<Expiry>, DecodeError> {
+    let view = match u8::decode(input)? {
+        NO_EXPIRY => return Ok(None),
+        EXPIRY_WITHOUT_VIEW => None,
+        EXPIRY_WITH_VIEW => Some(View::decode(input)?),
+        _ => return Err(input.error(DecodeReason::ValueNotAllowed)),
+    };
+    let (after, seconds) = Decode::decode(input)?;
+    Ok(Some(Expiry { after, seconds, view }))
+}
 
 impl PeerMessage {
     /// The requests that the message forwards.
@@ -194,7 +219,7 @@ impl PeerMessage {
             _ => &mut [],
         };
         for request in forwarded.iter_mut() {
-            request.expiry = Option::decode(input.reading("expiry"))?;
+            request.expiry = decode_expiry(input.reading("expiry"))?;
         }
         if forwarded.iter().all(|request| request.expiry.is_none()) {
             return Err(input.error(DecodeReason::ValueNotAllowed));
@@ -583,6 +608,7 @@ mod tests {
             expiry: None,
         };
         let expiring = ClientRequest { expiry: "14+60".parse().ok(), ..request.clone() };
+        let with_view = Some(Expiry::after_transaction("2.14".parse().unwrap()));
         let answer = Answer { txid: "2.14".parse().unwrap(), replies: vec![Reply::text(200, "done").with_writes()] };
         let (entry, key) = (synod_misbehaviour::EntryRef::default(), synod_crypto::NodeKey::from_seed(&[1; 32]));
         let vote =
@@ -606,7 +632,7 @@ mod tests {
             }),
             PeerMessage::Forward(vec![request.clone()]),
             PeerMessage::Forward(vec![request.clone(), expiring.clone()]),
-            PeerMessage::ForwardLight(vec![expiring.clone()]),
+            PeerMessage::ForwardLight(vec![expiring.clone(), ClientRequest { expiry: with_view, ..request.clone() }]),
             PeerMessage::ForwardSigned { is_light: false, requests: vec![expiring.clone()] },
             PeerMessage::ForwardSpeculated(Box::new(SpeculatedRequest {
                 is_light: false,

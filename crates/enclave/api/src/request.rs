@@ -111,7 +111,7 @@ fn process(connection: &Arc<Connection>, incoming: IncomingRequest<'_>) -> Resul
 
     let request_id = options.request_id.map_or(own_id, |id| id.digits);
     let has_renewable_id = options.request_id.is_some_and(|id| !id.has_fixed_expiry(options.expiry));
-    let given_expiry = options.request_id.and_then(|id| id.expiry).or(options.expiry);
+    let given_expiry = options.given_expiry();
     // Taken now, because planning may take long. A GET seldom writes, so it does not pay for the locks.
     let expiry = given_expiry.or_else(|| (method != Method::Get).then(|| connection.default_expiry()));
     // Other routes must answer without a worker too.

@@ -235,7 +235,7 @@ pub struct Response {
 /// A new request ID, whose lifetime counts from the transaction `committed`.
 pub(crate) fn request_id_after(committed: TxId) -> String {
     static ISSUED: AtomicU64 = AtomicU64::new(1);
-    format!("{:032x}-{}", ISSUED.fetch_add(1, Ordering::Relaxed), committed.seqno)
+    format!("{:032x}-{committed}", ISSUED.fetch_add(1, Ordering::Relaxed))
 }
 
 impl Response {

@@ -30,9 +30,9 @@ impl Latest {
         *lock(&self.0) = None;
     }
 
-    fn recent(&self) -> Option<Seqno> {
+    fn recent(&self) -> Option<TxId> {
         let (txid, asked_at) = (*lock(&self.0))?;
-        (asked_at.elapsed() <= LATEST_AGE_MAX).then_some(txid.seqno)
+        (asked_at.elapsed() <= LATEST_AGE_MAX).then_some(txid)
     }
 }
 
@@ -55,7 +55,7 @@ impl Client {
     /// # Errors
     /// If no node responds in time, or a node refuses this client.
     pub async fn new_request_id(&self) -> Result<WriteId, ClientError> {
-        let latest = self.recent_seqno().await?;
+        let latest = self.recent_txid_by(Instant::now() + self.retry_for()).await?;
         // No later correction of the time can move the window of this ID's signatures.
         let time = self.inner.sign_for.time();
         if !time.was_asked() {
@@ -67,7 +67,7 @@ impl Client {
         Ok(WriteId {
             // A gateway derives secrets from the digits, so they are no part of a series.
             digits: RequestId(random_bytes()),
-            expiry: Some(Expiry::of_new_request(latest)),
+            expiry: Some(Expiry::after_transaction(latest)),
             issued_at: Some(Time(0).after(Duration::from_secs(time.now().seconds()))),
         })
     }
@@ -83,7 +83,7 @@ impl Client {
     /// # Errors
     /// If no node responds in time, or a node refuses this client.
     pub async fn recent_seqno(&self) -> Result<Seqno, ClientError> {
-        self.recent_seqno_by(Instant::now() + self.retry_for()).await
+        Ok(self.recent_txid_by(Instant::now() + self.retry_for()).await?.seqno)
     }
 
     /// The expiry for a write that has begun at `began_at`. `None` if a node refuses to name a transaction: it then explains its
@@ -94,22 +94,22 @@ impl Client {
         began_at: Instant,
         give_up_at: Instant,
     ) -> Result<Option<Expiry>, ClientError> {
-        let latest = match self.recent_seqno_by(give_up_at).await {
+        let latest = match self.recent_txid_by(give_up_at).await {
             Ok(latest) => latest,
             Err(ClientError::Refused { .. }) => return Ok(None),
             Err(error) => return Err(error),
         };
         if has_new_id {
-            return Ok(Some(Expiry::of_new_request(latest)));
+            return Ok(Some(Expiry::after_transaction(latest)));
         }
-        let Some(expiry) = expiry_of_retry(latest, began_at.elapsed()) else {
+        let Some(expiry) = expiry_of_retry(latest.seqno, began_at.elapsed()) else {
             let (within, source) = (began_at.elapsed(), LinkError::Busy("the retry is too late to be safe".into()));
             return Err(ClientError::NoNodeAnswered { within, node: self.preferred(), source }.in_doubt());
         };
         Ok(Some(expiry))
     }
 
-    async fn recent_seqno_by(&self, give_up_at: Instant) -> Result<Seqno, ClientError> {
+    async fn recent_txid_by(&self, give_up_at: Instant) -> Result<TxId, ClientError> {
         match self.inner.latest.recent() {
             Some(recent) => Ok(recent),
             // Few writes have to ask, so this state stays out of the others' futures.
@@ -118,7 +118,7 @@ impl Client {
     }
 
     /// A node that is cut off names an old transaction, so the client prefers a linearizable read. Any answer is safe, though.
-    async fn ask_for_latest(&self, give_up_at: Instant) -> Result<Seqno, ClientError> {
+    async fn ask_for_latest(&self, give_up_at: Instant) -> Result<TxId, ClientError> {
         let asked_at = Instant::now();
         let request = Request::get("/node/commit");
         let linearizable = Request { linearizable: true, ..request.clone() };
@@ -133,7 +133,7 @@ impl Client {
         };
         // It replaces a higher one too, which a recovery may have lost.
         *lock(&self.inner.latest.0) = Some((txid, Instant::now()));
-        Ok(txid.seqno)
+        Ok(txid)
     }
 }
 

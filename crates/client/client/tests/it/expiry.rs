@@ -77,6 +77,8 @@ async fn an_issued_id_keeps_its_expiry_in_every_client() {
     }
     assert_eq!(expiries(&server), ["7+60", "7+60"]);
     assert_eq!(server.seen()[0].header("synod-request-id"), Some(&kept[..32]));
+    let view = server.seen()[0].header("synod-expiry-view").unwrap().to_owned();
+    assert!(kept[32..].starts_with(&format!("-{view}.7-")), "{kept} in view {view}");
 }
 
 #[tokio::test]

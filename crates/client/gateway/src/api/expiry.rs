@@ -26,7 +26,8 @@ pub(super) fn routes() -> Vec<Route> {
 struct Expiries {
     /// A new ID. For further writes in the next seconds, replace its first 32 digits with other random ones.
     request_id: RequestId,
-    /// The same expiry as a value of the header `synod-expiry`, for all attempts of a new ID that has only 32 digits.
+    /// The packages of release 0.3.0 send this in `synod-expiry`, beside 32 digits. It lacks the view and the time of the ID.
+    #[schemars(skip)]
     new_request: String,
     /// The packages of release 0.3.0 write nothing unless this field exists. From protocol 8 on, nodes refuse its value.
     #[schemars(skip)]

@@ -51,7 +51,7 @@ macro_rules! texts {
 texts! {
     TransactionId: r"^[1-9][0-9]{0,14}\.[1-9][0-9]{0,14}$", "The ID of a ledger transaction: its view and its seqno, as in 2.14.";
     Digest: "^[0-9a-fA-F]{64}$", "A SHA-256 digest, or the ID of an actor or a network.";
-    RequestId: "^[0-9a-fA-F]{32}(-[0-9]{1,18}-[0-9]{1,12})?$", "An ID from GET /v1/expiry. A repetition of a write with the same ID gets the first response or an error.";
+    RequestId: "^[0-9a-fA-F]{32}(-[0-9]{1,18}\\.[0-9]{1,18}-[0-9]{1,12})?$", "An ID from GET /v1/expiry. A repetition of a write with the same ID gets the first response or an error.";
     EventId: "^(0|[1-9][0-9]{0,14}\\.[1-9][0-9]{0,14}(/[0-9]{1,4})?)$", "The ID of an event or of a transaction; 0 is the beginning.";
     Name: "^[a-z0-9-]{1,32}$", "The name of a group or of an Ethereum instance.";
     Login: "^[0-9a-f]{80}$", "A token of synod_login.";
@@ -71,7 +71,7 @@ impl TransactionId {
 
 impl RequestId {
     pub fn parse(&self) -> WriteId {
-        self.0.parse().expect("the pattern admits only IDs, with numbers below 2^64")
+        self.0.parse().expect("the pattern admits only IDs, with numbers below 2^62")
     }
 
     /// Bytes that follow from the random digits of this ID, and do not reveal them.

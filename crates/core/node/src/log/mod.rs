@@ -71,8 +71,19 @@ impl Log {
 
     /// The status of a transaction, as far as this node knows.
     pub fn transaction_status(&self, txid: TxId) -> TxStatus {
-        let covering = self.chain.uncommitted().find(|position| position.tip.seqno >= txid.seqno);
-        self.history.status(txid, covering.map(|position| position.tip.tx_view))
+        self.history.status(txid, self.uncommitted_view(txid.seqno))
+    }
+
+    /// Whether a transaction of a later view has the seqno of `txid` in this log. If `txid` was committed, the network has lost it.
+    pub fn has_replaced(&self, txid: TxId) -> bool {
+        let view = self.history.view(txid.seqno).or_else(|| self.uncommitted_view(txid.seqno));
+        view.is_some_and(|view| view > txid.view)
+    }
+
+    /// The view of the transaction `seqno`, which is not committed; `None` if the log ends before it.
+    fn uncommitted_view(&self, seqno: Seqno) -> Option<View> {
+        let covering = self.chain.uncommitted().find(|position| position.tip.seqno >= seqno);
+        covering.map(|position| position.tip.tx_view)
     }
 
     /// The last entry that the blocks in this log declare committed.

@@ -1,7 +1,7 @@
 //! Client requests and queries: admission, forwarding to the leader, responses and expiry.
 
 use synod_governance::protocol::Feature;
-use synod_types::{ActorId, NodeId, Seqno, Time, TxId, View};
+use synod_types::{ActorId, Expiry, NodeId, Seqno, Time, TxId, View};
 
 use crate::commit_rule::answers::doubts;
 use crate::commit_rule::steps::Driver as _;
@@ -152,8 +152,7 @@ impl Node {
 
     /// Whether `request` must not be executed after the end of this node's log.
     pub(super) fn has_expired(&self, request: &ClientRequest) -> bool {
-        let last = self.cx.log().chain.last();
-        request.expiry.is_some_and(|expiry| !self.requests.table.is_current(expiry, last.tip.seqno, last.age))
+        request.expiry.is_some_and(|expiry| !is_current(&self.cx, &self.requests.table, expiry))
     }
 
     /// Answers the forwarded request `number`, which its `leader` calls expired. If this node's log contradicts that, the request
@@ -186,8 +185,12 @@ impl Node {
     /// Notes that `waiting` is sent to the leader, and returns what the leader gets.
     fn note_forwarded(&mut self, now: Time, to: (NodeId, View), waiting: Waiting) -> ClientRequest {
         let mut request = self.requests.inbox.forwarded(now, to, waiting);
-        if !self.cx.governance().mode().has(Feature::RequestExpiry) {
+        let mode = self.cx.governance().mode();
+        if !mode.has(Feature::RequestExpiry) {
             request.expiry = None;
+        } else if !mode.has(Feature::ExpiringRequestIds) {
+            // The leader may run a release that cannot read the view.
+            request.expiry = request.expiry.map(|expiry| Expiry { view: None, ..expiry });
         }
         request
     }
@@ -355,6 +358,16 @@ fn forwarding(cx: &Context, priority: Priority, requests: Vec<ClientRequest>) ->
     }
 }
 
+/// Whether a request with this expiry may be executed after the end of this node's log.
+fn is_current(cx: &Context, table: &RequestTable, expiry: Expiry) -> bool {
+    // After a loss, the request was refused until the log reached its seqno again. Its client may have sent it under a new ID since.
+    if expiry.view.is_some_and(|view| cx.log().has_replaced(TxId::new(view, expiry.after))) {
+        return false;
+    }
+    let last = cx.log().chain.last();
+    table.is_current(expiry, last.tip.seqno, last.age)
+}
+
 /// What a follower's own log says about the expiry of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ExpiryVerdict {
@@ -368,11 +381,10 @@ enum ExpiryVerdict {
 
 fn judge_expiry(cx: &Context, table: &mut RequestTable, request: &ClientRequest) -> ExpiryVerdict {
     let Some(expiry) = request.expiry else { return ExpiryVerdict::CurrentOrExecuted };
-    let last = cx.log().chain.last();
-    if expiry.after > last.tip.seqno {
+    if expiry.after > cx.log().chain.last().tip.seqno {
         return ExpiryVerdict::BeyondTheLog;
     }
-    if table.is_current(expiry, last.tip.seqno, last.age) {
+    if is_current(cx, table, expiry) {
         return ExpiryVerdict::CurrentOrExecuted;
     }
     let key = table.key(request.actor, request.request_id);

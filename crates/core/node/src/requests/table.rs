@@ -302,7 +302,8 @@ mod tests {
                 assert!(table.is_current(Expiry::of_possible_retry(last), last, age));
                 for earlier in 1..=block {
                     let key = key(table, 1, earlier as u8);
-                    let is_current = |after| table.is_current(Expiry { after: Seqno(after), seconds: 255 }, last, age);
+                    let is_current =
+                        |after| table.is_current(Expiry { after: Seqno(after), seconds: 255, view: None }, last, age);
                     assert!(table.find(key).is_some() || !(0..3 * earlier).any(is_current), "{earlier} at {block}");
                 }
             }

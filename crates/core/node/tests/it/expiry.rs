@@ -22,7 +22,7 @@ fn cluster(protocol: u32, is_cosigned: bool) -> (Cluster, NodeId, Vec<NodeId>) {
 
 /// A write that expires as the clients' do.
 fn new_write(cluster: &Cluster, node: NodeId) -> ClientRequest {
-    let expiry = Some(Expiry::of_new_request(cluster.status(node).committed.seqno));
+    let expiry = Some(Expiry::after_transaction(cluster.status(node).committed));
     ClientRequest { expiry, request_id: RequestId([0xee; 16]), ..cluster.write_of(TOKEN, put(7, "once")) }
 }
 
@@ -82,6 +82,36 @@ fn a_repetition_runs_once_across_restarts_and_a_recovery() {
     }
 }
 
+/// All disks are restored from copies that end before the transaction in the expiry. The ledger then grows beyond its seqno.
+#[test]
+fn a_request_after_a_lost_transaction_stays_expired() {
+    for is_cosigned in [false, true] {
+        let (mut cluster, leader, _) = cluster(LATEST, is_cosigned);
+        let images = Vec::from_iter(cluster.nodes().map(|node| (node, cluster.image(node))));
+        for id in 1..=3 {
+            cluster.write(leader, id, put(7, "lost")).unwrap();
+        }
+        let write = new_write(&cluster, leader);
+        cluster.nodes().for_each(|node| cluster.stop(node));
+        for (node, image) in images {
+            cluster.start_from(node, image).unwrap();
+        }
+        cluster.run_for(Duration::from_secs(10));
+
+        let (leader, followers) = settled(&mut cluster);
+        for id in 10..15 {
+            assert_eq!(send(&mut cluster, leader, &write), Err(Refusal::Expired), "before write {id}");
+            cluster.write(leader, id, put(7, "later")).unwrap();
+        }
+        cluster.run_idle();
+        assert_eq!(send(&mut cluster, followers[0], &write), Err(Refusal::Expired));
+        assert_eq!(cluster.read(leader, 7), Some("later".into()));
+
+        let renewed = new_write(&cluster, leader);
+        send(&mut cluster, followers[0], &renewed).unwrap();
+    }
+}
+
 #[test]
 fn the_leader_judges_for_a_follower_that_lags() {
     let (mut cluster, leader, followers) = cluster(PROTOCOL_7, false);
@@ -131,7 +161,10 @@ fn an_expiry_after_a_future_transaction_is_refused() {
 #[test]
 fn a_stream_of_expired_writes_ends_no_turn() {
     let (mut cluster, leader, followers) = cluster(PROTOCOL_7, true);
-    let write = ClientRequest { expiry: Some(Expiry { after: Seqno(0), seconds: 1 }), ..new_write(&cluster, leader) };
+    let write = ClientRequest {
+        expiry: Some(Expiry { after: Seqno(0), seconds: 1, view: None }),
+        ..new_write(&cluster, leader)
+    };
     age(&mut cluster, leader, 10, Duration::from_secs(4));
     let view = cluster.status(leader).view;
     let submit = |cluster: &mut Cluster, number: u64| {

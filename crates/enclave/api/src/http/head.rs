@@ -52,6 +52,8 @@ pub struct ReadOptions {
     pub request_id: Option<RequestIdHeader>,
     /// `synod-expiry`: when no copy of the write may be executed any more, unless its ID says so.
     pub expiry: Option<Expiry>,
+    /// `synod-expiry-view`: the view of the transaction in `synod-expiry`.
+    pub expiry_view: Option<View>,
     /// `synod-at-least`: respond after this transaction is applied.
     pub at_least: Option<TxId>,
     /// `synod-consistency: linearizable`.
@@ -72,7 +74,7 @@ impl ReadOptions {
     pub fn read(&mut self, name: &[u8], value: &[u8]) -> Result<(), Failure> {
         let text = std::str::from_utf8(value).unwrap_or("").trim();
         if name.eq_ignore_ascii_case(b"synod-request-id") {
-            let refused = || header_refused("synod-request-id is not 32 hexadecimal digits, a hyphen and a seqno");
+            let refused = || header_refused("synod-request-id is not 32 hexadecimal digits, a hyphen and view.seqno");
             self.request_id = Some(RequestIdHeader::parse(text).ok_or_else(refused)?);
         } else if name.eq_ignore_ascii_case(b"synod-at-least") {
             let txid = text.parse().map_err(|_| header_refused("synod-at-least is not view.seqno, such as 2.14"))?;
@@ -81,6 +83,9 @@ impl ReadOptions {
             let expiry =
                 text.parse().map_err(|_| header_refused("synod-expiry is not seqno+seconds, such as 14+60"))?;
             self.expiry = Some(expiry);
+        } else if name.eq_ignore_ascii_case(b"synod-expiry-view") {
+            let view = text.parse().map_err(|_| header_refused("synod-expiry-view is not a number"))?;
+            self.expiry_view = Some(View(view));
         } else if name.eq_ignore_ascii_case(b"synod-consistency") {
             if text != "linearizable" {
                 return Err(header_refused("synod-consistency is not `linearizable`"));
@@ -103,6 +108,12 @@ impl ReadOptions {
             self.last_event = Some(place.ok_or_else(|| header_refused("last-event-id is not view.seqno/place"))?);
         }
         Ok(())
+    }
+
+    /// The expiry that the client has given to a write. No header overrides the one in the request ID.
+    pub fn given_expiry(&self) -> Option<Expiry> {
+        let beside = self.expiry.map(|expiry| Expiry { view: self.expiry_view, ..expiry });
+        self.request_id.and_then(|id| id.expiry).or(beside)
     }
 
     /// Whether a read must check that the state is [recent](crate::recency). A linearizable read does more, and `synod-at-least` alone
@@ -337,7 +348,8 @@ mod tests {
         assert_eq!((head.target, head.size, head.refused), ("/app/log/7?x=1", text.len() - 5, None));
         let options = ReadOptions {
             request_id: Some(RequestIdHeader { digits: synod_types::RequestId([0xa5; 16]), expiry: None }),
-            expiry: Some(Expiry { after: Seqno(14), seconds: 60 }),
+            expiry: Some(Expiry { after: Seqno(14), seconds: 60, view: None }),
+            expiry_view: None,
             at_least: Some("2.14".parse().unwrap()),
             linearizable: true,
             recent: true,
@@ -401,6 +413,7 @@ mod tests {
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-request-id: 00\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-consistency: eventual\r\n\r\n", 400),
             ("PUT / HTTP/1.1\r\nhost: a\r\nsynod-expiry: 60\r\n\r\n", 400),
+            ("PUT / HTTP/1.1\r\nhost: a\r\nsynod-expiry-view: 2.14\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nsynod-recent: maybe\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nhost: a\r\nlast-event-id: yesterday\r\n\r\n", 400),
         ] {

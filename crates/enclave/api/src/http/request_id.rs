@@ -1,12 +1,12 @@
-//! The header `synod-request-id`: 32 hexadecimal digits, a hyphen, and the seqno from which the write's lifetime counts.
+//! The header `synod-request-id`: 32 hexadecimal digits, a hyphen, and the transaction from which the write's lifetime counts.
 //!
-//! The ledger records only the digits, and forgets them. The seqno stays with the client's copy of the ID, so a repetition that is too
+//! The ledger records only the digits, and forgets them. The transaction stays with the client's copy of the ID, so a repetition that is too
 //! late for the first response has expired.
 //!
-//! Clients may also send the two parts in two headers, because nodes of protocol 7 understand only that form.
+//! Clients may also send the parts in `synod-expiry` and `synod-expiry-view`, because nodes of protocol 7 understand only that form.
 
 use synod_types::tolerances::POSSIBLE_RETRY_LIFETIME;
-use synod_types::{Expiry, RequestId, Seqno};
+use synod_types::{Expiry, RequestId};
 
 use crate::http::error::Failure;
 
@@ -20,16 +20,16 @@ pub struct RequestIdHeader {
 }
 
 impl RequestIdHeader {
-    /// Parses `digits`, `digits-seqno` or `digits-seqno-time`. Only clients that sign need the time.
+    /// Parses `digits`, `digits-view.seqno` or `digits-view.seqno-time`. Only clients that sign need the time.
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, '-');
         let digits = RequestId::from_hex(parts.next()?)?;
-        let Some(seqno) = parts.next() else { return Some(Self { digits, expiry: None }) };
-        let after = Seqno(decimal(seqno)?);
+        let Some(txid) = parts.next() else { return Some(Self { digits, expiry: None }) };
+        let after = txid.parse().ok()?;
         if let Some(time) = parts.next() {
             decimal(time)?;
         }
-        Some(Self { digits, expiry: Some(Expiry::of_new_request(after)) })
+        Some(Self { digits, expiry: Some(Expiry::after_transaction(after)) })
     }
 
     /// Whether all attempts with this ID expire together, if this one has the header `synod-expiry: {beside}`.
@@ -47,8 +47,8 @@ impl RequestIdHeader {
 /// The refusal of a write whose ID could be repeated after the ledger has forgotten it.
 pub fn without_expiry() -> Failure {
     let message = "the request ID has no expiry, so a late repetition would run again";
-    let hint = "give each new write an ID of 32 random hexadecimal digits, a hyphen, and the seqno from GET /node/commit, \
-                which is 14 for 2.14; a client or a gateway of release 0.3.0 or earlier needs an upgrade";
+    let hint = "give each new write an ID of 32 random hexadecimal digits, a hyphen, and the transaction from \
+                GET /node/commit, such as 2.14; a client or a gateway of release 0.3.0 or earlier needs an upgrade";
     Failure::new(400, "RequestIdWithoutExpiry", message, hint)
 }
 
@@ -65,14 +65,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_is_digits_and_up_to_two_numbers() {
+    fn an_id_is_digits_a_transaction_and_a_time() {
         let digits = RequestId([0xa5; 16]);
         let parse = |rest: &str| RequestIdHeader::parse(&format!("{}{rest}", digits.to_hex()));
-        let expiry = Some(Expiry::of_new_request(Seqno(14)));
-        for (rest, expiry) in [("", None), ("-14", expiry), ("-14-1800000000", expiry)] {
+        let expiry = Some(Expiry::after_transaction("2.14".parse().unwrap()));
+        for (rest, expiry) in [("", None), ("-2.14", expiry), ("-2.14-1800000000", expiry)] {
             assert_eq!(parse(rest), Some(RequestIdHeader { digits, expiry }), "{rest}");
         }
-        for rest in ["0", "-", "-2.14", "-+14", "--14", "-14+60", "-14-", "-14-1-1", "-18446744073709551616"] {
+        for rest in ["0", "-", "-14", "-+2.14", "--2.14", "-2.14+60", "-2.14-", "-2.14-+1", "-2.14-1-1"] {
             assert_eq!(parse(rest), None, "{rest}");
         }
     }

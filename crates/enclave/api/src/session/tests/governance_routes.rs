@@ -11,7 +11,7 @@ async fn governance_requests_are_submitted_unchanged() {
     let mut parliament = Parliament::new();
     let lease = vec![Action::SetLease(synod_governance::SetLease { seconds: Some(60) })];
     let request = bytes(&parliament.proposal(0, lease, "why"));
-    let id = "synod-request-id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5-1\r\n";
+    let id = "synod-request-id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5-1.1\r\n";
     let (status, head, body) = parliament.ask(0, "POST", "/gov/requests", id, &request).await;
     assert_eq!((status, body.as_str()), (200, r#"{"proposal":1}"#));
     assert!(head.contains("synod-txid: 2.2"), "{head}");
@@ -33,7 +33,8 @@ async fn expiry_of_write(parliament: &Parliament, headers: &str) -> String {
     tokio::io::AsyncWriteExt::write_all(&mut far, write.as_bytes()).await.unwrap();
     settle().await;
     if let Some(submitted) = parliament.world.submitted().concat().pop() {
-        return submitted.expiry.unwrap().to_string();
+        let expiry = submitted.expiry.unwrap();
+        return expiry.view.map_or_else(|| expiry.to_string(), |view| format!("{}.{expiry}", view.0));
     }
     let mut response = vec![0; 4096];
     let size = tokio::io::AsyncReadExt::read(&mut far, &mut response).await.unwrap();
@@ -46,8 +47,9 @@ async fn no_request_id_gets_a_fresh_expiry_under_protocol_8() {
     let id = "synod-request-id: a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5";
     let refused = "RequestIdWithoutExpiry";
     let rows = [
-        (format!("{id}-14\r\n"), "14+60", "14+60"),
-        (format!("{id}-14\r\nsynod-expiry: 99+60\r\n"), "14+60", "14+60"),
+        (format!("{id}-2.14\r\n"), "2.14+60", "2.14+60"),
+        (format!("{id}-2.14\r\nsynod-expiry: 99+60\r\nsynod-expiry-view: 9\r\n"), "2.14+60", "2.14+60"),
+        (format!("{id}\r\nsynod-expiry-view: 2\r\nsynod-expiry: 14+60\r\n"), "2.14+60", "2.14+60"),
         (format!("{id}\r\nsynod-expiry: 14+60\r\n"), "14+60", "14+60"),
         (format!("{id}\r\nsynod-expiry: 14+25\r\n"), "14+25", refused),
         (format!("{id}\r\n"), "0+25", refused),
