@@ -119,12 +119,12 @@ impl Rules {
     /// # Errors
     /// The first entry that is invalid.
     pub fn expanded(&self) -> Result<Self, RulesError> {
-        self.expand(Revision::Fourth).map(|(rules, ..)| rules)
+        self.expand(Revision::Fifth).map(|(rules, ..)| rules)
     }
 
     /// Reads rules from JSON, in the latest revision.
     pub(crate) fn from_json(json: &str) -> Result<Self, RulesError> {
-        Self::from_json_in(json, Revision::Fourth)
+        Self::from_json_in(json, Revision::Fifth)
     }
 
     /// Reads rules from JSON, as the nodes do under `revision`.
@@ -138,7 +138,7 @@ impl Rules {
         }
         let parsed = match revision {
             Revision::Third => serde_json::from_str::<RulesOfRevision3>(json).map(Self::from),
-            Revision::Fourth => serde_json::from_str(json),
+            Revision::Fourth | Revision::Fifth => serde_json::from_str(json),
         };
         parsed.map_err(|error| RulesError { entry: None, reason: format!("{:.300}", error.to_string()) })
     }
@@ -154,7 +154,7 @@ impl Rules {
     pub(crate) fn closed(reader: Principal, revision: Revision) -> Self {
         let open: &[&str] = match revision {
             Revision::Third => &[],
-            Revision::Fourth => &["proxiableUUID()", "implementation()"],
+            Revision::Fourth | Revision::Fifth => &["proxiableUUID()", "implementation()"],
         };
         let functions = open.iter().map(|function| ((*function).to_owned(), Entry::Allow(vec![EVERYONE.into()])));
         Self { readers: vec![reader.to_string()], functions: functions.collect(), ..Self::default() }
@@ -162,7 +162,7 @@ impl Rules {
 
     /// The table of these rules, with the preset of the latest revision. What the ledger records needs [`Self::compile_in`].
     pub(crate) fn compile(&self) -> Result<Table, RulesError> {
-        self.compile_in(Revision::Fourth)
+        self.compile_in(Revision::Fifth)
     }
 
     /// The table of these rules under `revision`.

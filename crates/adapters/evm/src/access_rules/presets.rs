@@ -50,7 +50,7 @@ pub(crate) const SAFE_CODE_HASHES: [B256; 9] = [
 pub(super) fn named(name: &str, revision: Revision) -> Result<&'static str, String> {
     let documents: &[&str] = match revision {
         Revision::Third => &DOCUMENTS_OF_REVISION_3,
-        Revision::Fourth => &DOCUMENTS,
+        Revision::Fourth | Revision::Fifth => &DOCUMENTS,
     };
     let names = &PRESETS[..documents.len()];
     match names.iter().position(|known| *known == name) {

@@ -342,12 +342,14 @@ pub(super) const SCOPE_CONTRACTS_MAX: usize = 1_024;
 /// The version of these records. The format of the options also gives their revision.
 const FORMAT: u8 = 1;
 const FORMAT_OF_REVISION_4: u8 = 2;
+const FORMAT_OF_REVISION_5: u8 = 3;
 
 impl Encode for Options {
     fn encode(&self, out: &mut Encoder) {
         match self.revision {
             Revision::Third => FORMAT.encode(out),
             Revision::Fourth => FORMAT_OF_REVISION_4.encode(out),
+            Revision::Fifth => FORMAT_OF_REVISION_5.encode(out),
         }
         self.is_enforced.encode(out);
         self.has_constant_gas.encode(out);
@@ -357,7 +359,7 @@ impl Encode for Options {
         out.list(&self.regulators);
         match self.revision {
             Revision::Third => assert!(!self.protects_entry_points, "the settings refuse that key under revision 3"),
-            Revision::Fourth => self.protects_entry_points.encode(out),
+            Revision::Fourth | Revision::Fifth => self.protects_entry_points.encode(out),
         }
     }
 }
@@ -368,6 +370,7 @@ impl Decode for Options {
         let revision = match u8::decode(input)? {
             FORMAT => Revision::Third,
             FORMAT_OF_REVISION_4 => Revision::Fourth,
+            FORMAT_OF_REVISION_5 => Revision::Fifth,
             _ => return Err(start.error(DecodeReason::ValueNotAllowed)),
         };
         Ok(Self {
@@ -425,6 +428,7 @@ mod tests {
         check(&options, &["01", "01000100", "0100000000", list]);
         let options = Options { revision: Revision::Fourth, protects_entry_points: true, ..options };
         check(&options, &["02", "01000100", "0100000000", list, "01"]);
+        check(&Options { revision: Revision::Fifth, ..options }, &["03", "01000100", "0100000000", list, "01"]);
         check(&Management { manager: principal, is_pinned: true }, &[word, "01"]);
         check(&Scope { until: 9, contracts: vec![principal] }, &["0900000000000000", list]);
         check(&Readers { principals: vec![principal] }, &[list]);

@@ -7,8 +7,10 @@ pub(crate) enum Revision {
     Third,
     /// An organisation's rights end with the direct call. Presets assume no library, rules can accept findings, accounts can end their
     /// logins, and constant gas spares the stipend.
-    #[default]
     Fourth,
+    /// A new contract is closed until its owner opens it.
+    #[default]
+    Fifth,
 }
 
 impl Revision {
@@ -17,12 +19,13 @@ impl Revision {
         match number {
             ..3 => None,
             3 => Some(Self::Third),
-            4.. => Some(Self::Fourth),
+            4 => Some(Self::Fourth),
+            5.. => Some(Self::Fifth),
         }
     }
 
     /// Whether confidential transactions have [account topics](crate::state::account_topics).
     pub(crate) const fn has_account_topics(self) -> bool {
-        matches!(self, Self::Fourth)
+        !matches!(self, Self::Third)
     }
 }

@@ -297,7 +297,7 @@ fn install_constant_prices<D: Database<Error = StateError>>(
                 instructions.insert_gas(opcode, price);
             }
         }
-        Revision::Fourth => {
+        Revision::Fourth | Revision::Fifth => {
             for (opcode, instruction) in constant_gas::surcharged_instructions() {
                 instructions.insert_instruction(opcode, instruction, constant_gas::WARM_PRICE);
             }
