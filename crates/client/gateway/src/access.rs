@@ -30,7 +30,9 @@ pub enum Origins {
     None,
     /// Pages of this origin, such as `https://wallet.example`.
     One(String),
-    /// Any page: only for sandboxes with generated keys.
+    /// Pages that this machine serves on a loopback address, such as `http://localhost:5173`.
+    Loopback,
+    /// Any page.
     Any,
 }
 
@@ -112,7 +114,8 @@ impl Origins {
             Self::One(allowed) if allowed.as_bytes().eq_ignore_ascii_case(origin.as_bytes()) => {
                 Ok(Some(origin.clone()))
             }
-            Self::One(_) | Self::None => {
+            Self::Loopback if origin.to_str().is_ok_and(is_loopback_origin) => Ok(Some(origin.clone())),
+            Self::One(_) | Self::Loopback | Self::None => {
                 Err("the gateway does not accept web pages of this origin\nhint: synod gateway --allow-origin ORIGIN\n")
             }
         }
@@ -160,6 +163,14 @@ fn split_port(place: &str) -> (&str, Option<&str>) {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (place, None),
     }
+}
+
+/// Local files do not count: their origin is `null`, which any site can get with a sandboxed frame.
+fn is_loopback_origin(origin: &str) -> bool {
+    let Some(("http" | "https", place)) = origin.split_once("://") else { return false };
+    let (host, _) = split_port(place);
+    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
 fn is_host(host: &str) -> bool {
@@ -220,6 +231,13 @@ mod tests {
         check("https://x", Origins::Any, Some("*"));
         check("https://x", Origins::None, None);
         check("https://x", Origins::One("https://wallet.example".into()), None);
+        for local in ["http://localhost:5173", "https://localhost", "http://127.0.0.1:3000", "http://[::1]:3000"] {
+            check(local, Origins::Loopback, Some(local));
+        }
+        for foreign in ["https://x", "null", "http://localhost.example", "http://127.0.0.1.example", "http://192.0.2.1"]
+        {
+            check(foreign, Origins::Loopback, None);
+        }
         let wallet = "https://wallet.example";
         check(wallet, Origins::One(wallet.into()), Some(wallet));
         assert_eq!(Access::default().check(&HeaderMap::new(), "/"), Ok((None, "/")));

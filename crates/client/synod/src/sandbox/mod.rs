@@ -112,9 +112,9 @@ fn gateway(
     Ok(gateway.with_api(api).with_console(token, synod_console::Options { abis, sandbox }))
 }
 
-/// A sandbox is open to any web page, except with the key of a real organisation.
+/// A sandbox is open to the web pages of this machine, except with the key of a real organisation.
 fn access(dir: &NetworkDir) -> synod_gateway::Access {
-    let origins = if dir.has_generated_identity() { Origins::Any } else { Origins::None };
+    let origins = if dir.has_generated_identity() { Origins::Loopback } else { Origins::None };
     synod_gateway::Access { origins, ..synod_gateway::Access::default() }
 }
 
