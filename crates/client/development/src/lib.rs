@@ -1,6 +1,6 @@
 //! The development chain: Synod's Ethereum adapter in one process, with the methods that test suites expect of Hardhat and anvil.
 //!
-//! `synod sandbox --dev --policy confidential` serves it. It has no nodes and no files. The state is immutable, so a snapshot is a
+//! `synod sandbox --dev` serves it. It has no nodes and no files. The state is immutable, so a snapshot is a
 //! copy of it, and the adapter takes the time as an argument. The adapter also decides who may read: this crate only adds
 //! logins for the accounts that a test controls.
 //!

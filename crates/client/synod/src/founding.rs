@@ -12,7 +12,7 @@ use synod_crypto::{Certificate, NodeKey, chain};
 use synod_daemon::platform;
 use synod_describe::pasted_keys::{LooksLikeKey, NamedIds, redact};
 use synod_governance::bounded::{Blob, Name};
-use synod_governance::document::{Document, FoundingFiles, Problem};
+use synod_governance::document::{Document, FoundingFiles, Problem, to_toml};
 use synod_governance::entries::{AdapterEntry, Address, CertificateDer};
 use synod_governance::protocol::Feature;
 use synod_governance::{AddNode, Constitution, NodeEntry, NodeRole, PublicKeyDer, Reason, Role, protocol};
@@ -95,6 +95,19 @@ impl Founding {
                 authorities only",
             )
         })
+    }
+
+    /// Completes and checks a generated `constitution` like one from a file. `keys` are those of its nodes.
+    ///
+    /// # Errors
+    /// If the constitution is invalid.
+    pub fn generated(
+        constitution: &Constitution,
+        keys: BTreeMap<NodeId, NodeKey>,
+        kits: &[AdapterKit],
+    ) -> Result<Self, Vec<Problem>> {
+        let mut document = Document::parse(&to_toml(constitution))?;
+        Ok(Self { genesis: checked(&mut document, Nodes::Real, kits)?, keys })
     }
 
     /// Parses the text of the file at `path`.
@@ -311,7 +324,7 @@ fn checked(document: &mut Document, nodes: Nodes, kits: &[AdapterKit]) -> Result
 }
 
 /// Lets the network begin with hybrid keys unless its constitution has decided, or says what they lack.
-pub fn prefer_hybrid_keys(genesis: &mut Genesis) {
+fn prefer_hybrid_keys(genesis: &mut Genesis) {
     warn_of_missing_keys(&genesis.constitution.prefer_hybrid_keys(genesis.time));
 }
 
@@ -365,6 +378,12 @@ impl Refused {
         let what = format!("the constitution is invalid\n{}", lines.join("\n"));
         Failure::new(what, "correct these lines, and run the command again; see examples/governance/constitution.toml")
     }
+}
+
+/// The adapters of a network without a constitution file, with their settings: those that need no further decisions. `ethereum` is the
+/// settings of that adapter.
+pub fn usual_adapters(ethereum: &str) -> [(&'static str, &str); 3] {
+    [(synod_log::NAME, ""), (synod_evm::NAME, ethereum), (synod_payloads::NAME, r#"{"quota_mib": 1024}"#)]
 }
 
 /// Whether a network with this constitution has the Ethereum adapter.

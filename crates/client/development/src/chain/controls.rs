@@ -192,4 +192,4 @@ fn check_zero(method: &str, params: &[Value], reason: &str) -> Result<(), RpcErr
     )))
 }
 
-const USE_ANVIL: &str = "without --policy confidential, --dev runs anvil";
+const USE_ANVIL: &str = "with --policy transparent, --dev runs anvil";

@@ -87,7 +87,6 @@ impl Chain {
         let instance = json!({"name": INSTANCE, "chain_id": chain_id, "timestamp": wall.seconds(), "empty_blocks": 0, "alloc": alloc});
         let ledger = Ledger::new(&json!({
             "instances": [instance],
-            "policy": "confidential",
             "revision": synod_evm::REVISION,
             "cap_gas": true,
             "auditors": [organisations[0].actor.id.to_hex()],

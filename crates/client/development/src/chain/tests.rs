@@ -182,10 +182,10 @@ fn a_request_logs_a_limited_amount() {
 }
 
 #[test]
-fn a_failed_transaction_is_an_error_only_for_hardhat() {
+fn a_failed_transaction_is_an_error_with_data_for_hardhat() {
     let mut test = Test::with_code(LOGGER_CODE);
     let failing = json!([{"to": CONTRACT, "value": "0x1", "data": "0x2a"}]);
-    test.ok("eth_sendTransaction", failing.clone());
+    assert_eq!(test.ask("eth_sendTransaction", failing.clone()).unwrap_err().code, REVERTED);
     test.client.is_hardhat = true;
     let error = test.ask("eth_sendTransaction", failing).unwrap_err();
     assert_eq!((error.code, error.data), (REVERTED, Some("0x2a".into())));

@@ -8,43 +8,41 @@ use synod_crypto::x509::{Validity, actor_certificate, organisation_certificate};
 use synod_crypto::{ActorKey, Certificate};
 use synod_daemon::file::{Access, write};
 use synod_daemon::platform;
-use synod_governance::entries::AdminPart;
 use synod_governance::{NodeRole, Role};
 use synod_node::Genesis;
 use synod_types::NodeId;
 use synod_worker::AdapterKit;
 
 use super::accounts::DEV_ACCOUNTS;
-use crate::cli::{Admin, ReadPolicy, SandboxArgs};
+use crate::cli::{ReadPolicy, SandboxArgs};
 use crate::command::identity::VALID_DAYS;
 use crate::command::share;
 use crate::failure::{Failure, Hint};
-use crate::founding::{Founding, prefer_hybrid_keys};
+use crate::founding::{Founding, usual_adapters};
 use crate::local_network::genesis::found;
 use crate::local_network::{ACCOUNTS, NetworkDir};
 
 /// Creates a network for experiments. Its directory contains the keys of all actors.
+///
+/// The founding adds the same defaults as for any other network, so this function sets only what the options ask for.
 ///
 /// # Errors
 /// If a file is not writable.
 pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Result<(), Failure> {
     let validity = Validity::days(now(), VALID_DAYS);
     let mut genesis = Genesis::new("sandbox", now()).hint(MISTAKE)?;
-    genesis.constitution.protocol = Some(synod_governance::protocol::LATEST);
-    genesis.constitution.network.admin = match args.admin {
-        Admin::Sealed => AdminPart::Sealed,
-        Admin::Public => AdminPart::Public,
-    };
-    genesis.constitution.cosigning = args.cosigned.then_some(true);
-    genesis.constitution.signed_requests = args.signed_requests.then_some(true);
-    // Certificates count organisations too.
-    let members = if args.cosigned { args.members.max(args.nodes) } else { args.members };
-    let organisations = actors(dir, "member", members, |key, name| organisation_certificate(key, name, validity))?;
+    if let Some(admin) = args.admin {
+        genesis.constitution.network.admin = admin.into();
+    }
+    genesis.constitution.cosigning = args.cosigned;
+    genesis.constitution.signed_requests = args.signed_requests;
+    let organisations =
+        actors(dir, "member", args.member_count(), |key, name| organisation_certificate(key, name, validity))?;
     for Actor { name, certificate, .. } in &organisations {
         genesis.add_actor(Role::Member, name, certificate).hint(MISTAKE)?;
     }
     let participants =
-        actors(dir, "participant", args.participants, |key, name| actor_certificate(key, name, validity))?;
+        actors(dir, "participant", args.participants.unwrap_or(1), |key, name| actor_certificate(key, name, validity))?;
     for Actor { name, certificate, .. } in participants {
         genesis.add_actor(Role::Participant, &name, &certificate).hint(MISTAKE)?;
     }
@@ -66,27 +64,32 @@ pub fn create(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Resu
             .hint(MISTAKE)?;
         genesis.constitution.set_encryption_key(*id, key.encryption_key());
     }
-    for (_, validator) in genesis.constitution.nodes.range_mut(NodeId(args.nodes + 1)..) {
+    for (_, validator) in genesis.constitution.nodes.range_mut(NodeId(args.voter_count() + 1)..) {
         validator.role = NodeRole::Validator;
     }
-    genesis.constitution.replicas = (args.nodes + args.validators + 1..=args.node_count()).map(NodeId).collect();
+    let first_replica = args.voter_count() + args.validators.unwrap_or(0) + 1;
+    genesis.constitution.replicas = (first_replica..=args.node_count()).map(NodeId).collect();
     let claims = platform::own_claims()?;
     genesis.constitution.nodes.values_mut().for_each(|node| node.claims = Some(claims.clone()));
+    let ethereum = evm_settings(args.policy);
     for kit in kits.iter().filter(|kit| args.bitcoin || kit.name != synod_bitcoin::NAME) {
-        let settings = adapter_settings(kit.name, &genesis, args);
+        let settings = adapter_settings(kit.name, &ethereum, &genesis);
         genesis.add_adapter(kit.name, &settings).hint(OWN_SETTINGS)?;
     }
-    prefer_hybrid_keys(&mut genesis);
-    found(dir, &Founding { genesis, keys }, kits, OWN_SETTINGS)?;
+    let founding = Founding::generated(&genesis.constitution, keys, kits).map_err(|problems| {
+        let reasons = Vec::from_iter(problems.into_iter().map(|problem| problem.reason));
+        Failure::new(format!("cannot create this network: {}", reasons.join("; ")), OWN_SETTINGS)
+    })?;
+    found(dir, &founding, kits, OWN_SETTINGS)?;
     Ok(write(&dir.path().join(ACCOUNTS), accounts().as_bytes(), Access::Secret)?)
 }
 
-/// The settings of a built-in adapter for experiments. Other adapters get empty settings.
-fn adapter_settings(name: &str, genesis: &Genesis, args: &SandboxArgs) -> String {
+/// The settings of the usual adapters, and of further built-in ones for their guides. Other adapters get empty settings.
+fn adapter_settings(name: &str, ethereum: &str, genesis: &Genesis) -> String {
+    if let Some((_, settings)) = usual_adapters(ethereum).into_iter().find(|(usual, _)| *usual == name) {
+        return settings.to_owned();
+    }
     match name {
-        synod_evm::NAME => evm_settings(args.policy.unwrap_or(ReadPolicy::Transparent)),
-        synod_log::NAME => r#"{"deletions": true, "revision": 2}"#.into(),
-        synod_payloads::NAME => r#"{"quota_mib": 1024, "unique_ids": true, "expiry": true, "revision": 2}"#.into(),
         synod_sawtooth::NAME => sawtooth_settings(genesis),
         synod_corda::NAME => r#"{"notaries": []}"#.into(),
         _ => String::new(),
@@ -128,15 +131,20 @@ fn actors(
     (1..=count).map(actor).collect()
 }
 
-/// One live instance, `main`, with the development and bench accounts funded. Block imports are allowed, for `synod
-/// bench replay`.
-fn evm_settings(policy: ReadPolicy) -> String {
+/// One live instance, `main`, with the development and bench accounts funded.
+///
+/// Imports are allowed, because users rehearse them in a sandbox, and `synod bench replay` needs them. That hides no fault: the
+/// permission discloses nothing, and a network without it refuses an import with the name of the setting.
+fn evm_settings(policy: Option<ReadPolicy>) -> String {
     let senders = synod_bench::funded_addresses().map(|address| address.to_string());
     let funded = DEV_ACCOUNTS.iter().map(|account| account.address.to_owned()).chain(senders);
     let alloc: serde_json::Map<_, _> = funded.map(|address| (address, json!({"balance": FUNDS_WEI}))).collect();
     let main = json!({"name": "main", "chain_id": CHAIN_ID, "alloc": alloc});
-    json!({"instances": [main], "import": true, "cap_gas": true, "revision": synod_evm::REVISION, "policy": policy})
-        .to_string()
+    let mut settings = json!({"instances": [main], "import": true});
+    if let Some(policy) = policy {
+        settings["policy"] = json!(policy);
+    }
+    settings.to_string()
 }
 
 fn accounts() -> String {
@@ -146,8 +154,9 @@ fn accounts() -> String {
 /// The hint for errors in generated constitutions.
 const MISTAKE: &str = "this is a defect of synod sandbox: please report it";
 
-/// The hint for an adapter that refuses empty settings.
-const OWN_SETTINGS: &str = "list the adapters and their settings in a file, and use it with --constitution";
+/// The hint for options that contradict each other, and for an adapter that refuses empty settings.
+const OWN_SETTINGS: &str =
+    "change the options; or list the adapters and their settings in a file, and use it with --constitution";
 
 /// The chain ID of `geth --dev` and of Besu's development network. Some tools, such as Safe's, refuse IDs that they do not know. With
 /// 31337, tools expect features of the Hardhat and Foundry simulators.
@@ -166,12 +175,40 @@ mod tests {
 
     use super::*;
     use crate::local_network::genesis::network_of;
+    use crate::sandbox::constitution_for_test;
+
+    #[test]
+    fn a_sandbox_has_the_defaults_of_a_founding() {
+        let constitution = constitution_for_test("");
+        assert_eq!(constitution.protocol, Some(synod_governance::protocol::LATEST));
+        assert_eq!(constitution.proposal_expiry_seconds, Some(synod_governance::defaults::PROPOSAL_EXPIRY_SECONDS));
+        assert_eq!(constitution.state_quota_bytes, Some(synod_governance::defaults::state_quota_bytes(4)));
+        assert_eq!(constitution.hybrid_keys, Some(true));
+        let ethereum = constitution.adapters.iter().find(|adapter| adapter.name.as_str() == synod_evm::NAME).unwrap();
+        let settings: serde_json::Value = serde_json::from_slice(&ethereum.settings).unwrap();
+        assert_eq!(settings.get("policy"), None);
+        assert_eq!(settings["revision"], synod_evm::REVISION);
+    }
+
+    #[test]
+    fn four_organisations_cosign_and_sign_their_requests() {
+        for (options, expected) in [
+            ("--nodes 4", (None, None)),
+            ("--nodes 4 --members 4", (Some(true), Some(true))),
+            ("--nodes 4 --members 4 --cosigned=false", (Some(false), None)),
+            ("--cosigned", (Some(true), Some(true))),
+            ("--cosigned --signed-requests=false", (Some(true), Some(false))),
+        ] {
+            let constitution = constitution_for_test(options);
+            assert_eq!((constitution.cosigning, constitution.signed_requests), expected, "{options}");
+        }
+    }
 
     #[test]
     fn a_new_network_has_every_file_and_its_ledger_verifies() {
         let dir = tempfile::tempdir().unwrap();
         let network = NetworkDir::lock(dir.path()).unwrap();
-        create(&network, &SandboxArgs { members: 2, ..crate::sandbox::args_for_test() }, &crate::kits()).unwrap();
+        create(&network, &SandboxArgs { members: Some(2), ..crate::sandbox::args_for_test() }, &crate::kits()).unwrap();
         for file in [
             "service.crt",
             "genesis.toml",

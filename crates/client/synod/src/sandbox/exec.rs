@@ -20,13 +20,10 @@ use crate::signals;
 /// # Errors
 /// If the shell cannot be started.
 pub async fn exec(command: &str, dir: &NetworkDir, urls: &Urls) -> Result<ExitCode, Failure> {
-    let mut shell = Command::new("sh");
-    match &urls.rpc {
-        Some(url) => shell.env("SYNOD_RPC_URL", url),
-        // It could belong to another network.
-        None => shell.env_remove("SYNOD_RPC_URL"),
-    };
-    let mut child = shell
+    let mut child = Command::new("sh")
+        // An inherited value would belong to another network.
+        .env_remove("SYNOD_RPC_URL")
+        .envs(urls.variables())
         .arg("-c")
         .arg(command)
         .env("SYNOD_NODES", dir.network_file())

@@ -1,13 +1,14 @@
 //! `synod sandbox`: runs a whole network on this machine.
 //!
 //! The network has one directory (see [`crate::local_network`]). Each node is a separate process, which is restarted if it crashes.
-//! The gateway and its console run in this process.
+//! The gateways and the console run in this process.
 
 mod accounts;
 mod controls;
 mod create;
 mod development;
 mod exec;
+mod members;
 mod resumed;
 mod show;
 mod supervise;
@@ -26,9 +27,11 @@ use synod_gateway::{Gateway, GatewayError, Origins, Port, Token};
 use synod_governance::Constitution;
 use synod_types::limits::NODES_MAX;
 use synod_worker::AdapterKit;
+use tokio::task::JoinSet;
 
 use self::controls::Controls;
 use self::development::DevelopmentChain;
+use self::members::MemberUrl;
 use self::supervise::{Killer, Supervisor};
 use crate::cli::SandboxArgs;
 use crate::command::constitution_text::parse_constitution;
@@ -68,18 +71,24 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
     let nodes = prepare(&dir, &args, founding, kits)?;
     let _reserved_ports = dir.configure(&nodes, &args)?;
     let network = Network::load(dir.path())?;
-    let chain = chain.map(|chain| chain.start(&dir, &network)).transpose()?;
+    let access = access(&dir, &args);
+    let chain = chain.map(|chain| chain.start(&dir, &network, access.clone())).transpose()?;
+    let (members, mut gateways): (Vec<_>, Vec<_>) = match &chain {
+        Some(chain) => (members::at_development_chain(&dir, chain), Vec::new()),
+        None => members::gateways(&dir, &access).await?.into_iter().unzip(),
+    };
     let killer = Killer::default();
-    let gateway = gateway(port, &dir, &network, abis, killer.clone())?;
+    let gateway = gateway(port, &dir, &network, access, abis, killer.clone())?;
     let rpc = chain.as_ref().map(|chain| chain.url.clone()).or_else(|| has_ethereum.then(|| gateway.url()));
     let rpc_if_added = (rpc.is_none() && may_have_added_ethereum).then(|| gateway.url());
-    let urls =
-        Urls { rpc, rpc_if_added, console: gateway.console_url().expect("the gateway of a sandbox has a console") };
+    let console = gateway.console_url().expect("the gateway of a sandbox has a console");
+    let urls = Urls { rpc, rpc_if_added, members, console };
+    gateways.push(gateway);
 
     let supervisor = Supervisor::start(nodes, &killer);
-    let served = tokio::spawn(gateway.serve());
+    let served = JoinSet::from_iter(gateways.into_iter().map(Gateway::serve));
     let outcome = work(&args, json, &dir, is_resumed, network, urls, &supervisor).await;
-    served.abort();
+    drop(served);
     let stopping = output::spinner("stopping the nodes");
     supervisor.stop().await;
     stopping.finish_and_clear();
@@ -92,13 +101,24 @@ struct Urls {
     rpc: Option<String>,
     /// The value of `rpc` if members have added Ethereum by vote. Only the running nodes know that.
     rpc_if_added: Option<String>,
+    members: Vec<MemberUrl>,
     console: String,
+}
+
+impl Urls {
+    /// The environment variables for the Ethereum URLs, with their values.
+    fn variables(&self) -> Vec<(String, &str)> {
+        let Some(rpc) = &self.rpc else { return Vec::new() };
+        let members = self.members.iter().map(|member| (member.variable(), member.url.as_str()));
+        std::iter::once(("SYNOD_RPC_URL".to_owned(), rpc.as_str())).chain(members).collect()
+    }
 }
 
 fn gateway(
     port: Port,
     dir: &NetworkDir,
     network: &Network,
+    access: synod_gateway::Access,
     abis: Abis,
     killer: Killer,
 ) -> Result<Gateway, GatewayError> {
@@ -108,13 +128,14 @@ fn gateway(
         false => (Some(Token::generate()), None),
     };
     let api = if sandbox.is_some() { synod_gateway::ApiPart::ALL } else { &[] };
-    let gateway = Gateway::on(port, network.clone(), access(dir))?.following(dir.path().to_path_buf());
+    let gateway = Gateway::on(port, network.clone(), access)?.following(dir.path().to_path_buf());
     Ok(gateway.with_api(api).with_console(token, synod_console::Options { abis, sandbox }))
 }
 
-/// A sandbox is open to the web pages of this machine, except with the key of a real organisation.
-fn access(dir: &NetworkDir) -> synod_gateway::Access {
-    let origins = if dir.has_generated_identity() { Origins::Loopback } else { Origins::None };
+/// By default, a sandbox is open to the web pages of this machine, except with the key of a real organisation.
+fn access(dir: &NetworkDir, args: &SandboxArgs) -> synod_gateway::Access {
+    let default = if dir.has_generated_identity() { Origins::Loopback } else { Origins::None };
+    let origins = args.allow_origin.clone().unwrap_or(default);
     synod_gateway::Access { origins, ..synod_gateway::Access::default() }
 }
 
@@ -176,7 +197,12 @@ fn founding(dir: &NetworkDir, args: &SandboxArgs, kits: &[AdapterKit]) -> Result
         ));
     }
     let founding =
-        Founding::read(constitution, args.nodes, kits).map_err(|refused| refused.into_failure(constitution))?;
+        Founding::read(constitution, args.voter_count(), kits).map_err(|refused| refused.into_failure(constitution))?;
+    let listed = founding.keys.len() as u64;
+    if let Some(wanted) = args.nodes.filter(|wanted| *wanted != listed) {
+        let message = format!("--nodes asks for {wanted}, but {} lists {listed}", constitution.display());
+        return Err(Failure::new(message, "leave the option out, or remove the nodes from the file"));
+    }
     founding.check_identity(args.identity.as_deref())?;
     Ok(Some(founding))
 }
@@ -212,16 +238,6 @@ fn prepare(
             (1..=args.node_count()).map(|id| dir.node(id)).collect()
         }
     };
-    let (count, wanted) = (nodes.len() as u64, args.node_count());
-    if count != wanted && (args.nodes != DEFAULT_NODES || wanted > args.nodes) {
-        return Err(Failure::new(
-            format!(
-                "the network in {} has {count} nodes, not {wanted} with validators and replicas",
-                dir.path().display()
-            ),
-            "remove --nodes, --validators and --replicas to keep their number, or choose another --dir",
-        ));
-    }
     Ok(nodes)
 }
 
@@ -326,9 +342,6 @@ async fn warn_if_restricted(client: &Client, nodes: &node::Nodes, dir: &Path) {
 
 const DEFAULT_RPC_PORT: u16 = 8545;
 
-/// The default number of nodes.
-const DEFAULT_NODES: u64 = 3;
-
 /// The timeout for the start of the network. Nodes read their ledgers first, which may be long.
 const READY_WITHIN: Duration = Duration::from_secs(120);
 
@@ -340,7 +353,8 @@ const REFUSAL_COUNTS_AFTER: Duration = Duration::from_secs(2);
 pub fn made_for_test(nodes: u64) -> tempfile::TempDir {
     let path = tempfile::tempdir().unwrap();
     let dir = NetworkDir::lock(path.path()).unwrap();
-    create::create(&dir, &SandboxArgs { nodes, members: 2, ..args_for_test() }, &crate::kits()).unwrap();
+    create::create(&dir, &SandboxArgs { nodes: Some(nodes), members: Some(2), ..args_for_test() }, &crate::kits())
+        .unwrap();
     dir.configure(&Vec::from_iter((1..=nodes).map(|id| dir.node(id))), &args_for_test()).unwrap();
     path
 }
@@ -348,6 +362,23 @@ pub fn made_for_test(nodes: u64) -> tempfile::TempDir {
 /// The default arguments.
 #[cfg(test)]
 pub fn args_for_test() -> SandboxArgs {
-    let crate::cli::Command::Sandbox(args) = crate::cli::Command::sandbox() else { unreachable!("as it says") };
+    parse_for_test("")
+}
+
+/// The arguments for these `options` of `synod sandbox`.
+#[cfg(test)]
+fn parse_for_test(options: &str) -> SandboxArgs {
+    let words = ["synod", "sandbox"].into_iter().chain(options.split_whitespace());
+    let command = <crate::cli::Cli as clap::Parser>::parse_from(words).command;
+    let Some(crate::cli::Command::Sandbox(args)) = command else { unreachable!("the command line names it") };
     args
+}
+
+/// The constitution of a new network with these `options`.
+#[cfg(test)]
+fn constitution_for_test(options: &str) -> Constitution {
+    let path = tempfile::tempdir().unwrap();
+    create::create(&NetworkDir::lock(path.path()).unwrap(), &parse_for_test(options), &crate::kits()).unwrap();
+    let text = std::fs::read_to_string(path.path().join(crate::founding::GENESIS)).unwrap();
+    parse_constitution(&text, SAME_VERSION).unwrap()
 }

@@ -3,12 +3,13 @@
 use std::env;
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_client::Network;
 use synod_crypto::Certificate;
 
 use super::Urls;
 use super::accounts::{DEV_ACCOUNTS, DevAccount};
+use super::members::MemberUrl;
 use crate::failure::{Failure, Hint};
 use crate::local_network::{ACCOUNTS, NetworkDir};
 use crate::output;
@@ -28,10 +29,12 @@ pub fn show(dir: &NetworkDir, network: &Network, urls: &Urls, is_temporary: bool
     Ok(())
 }
 
-fn as_json(dir: &NetworkDir, network: &Network, urls: &Urls, digest: &str) -> serde_json::Value {
+fn as_json(dir: &NetworkDir, network: &Network, urls: &Urls, digest: &str) -> Value {
     let node = |node: &synod_client::NodeEntry| json!({"id": node.id.0, "url": node.url, "dir": node.dir});
+    let member_urls: Value = members(urls).iter().map(|member| (member.name.as_str(), member.url.as_str())).collect();
     json!({
         "rpc_url": urls.rpc,
+        "member_urls": member_urls,
         "console_url": urls.console,
         "service_digest": digest,
         "nodes": network.nodes.iter().map(node).collect::<Vec<_>>(),
@@ -41,6 +44,11 @@ fn as_json(dir: &NetworkDir, network: &Network, urls: &Urls, digest: &str) -> se
         "members": dir.identities("members"),
         "participants": dir.identities("participants"),
     })
+}
+
+/// The members' URLs are shown only for a network with Ethereum.
+fn members(urls: &Urls) -> &[MemberUrl] {
+    if urls.rpc.is_some() { &urls.members } else { &[] }
 }
 
 /// The development accounts. Networks created from a constitution file have none.
@@ -53,12 +61,15 @@ fn environment(dir: &NetworkDir, urls: &Urls) -> String {
     let (path, file) = (dir.path().display(), dir.network_file());
     let program = env::current_exe().unwrap_or_default();
     let folder = program.parent().unwrap_or(Path::new("."));
-    let rpc_url = urls.rpc.as_ref().map(|url| format!("SYNOD_RPC_URL='{url}' ")).unwrap_or_default();
-    format!("export SYNOD_DIR='{path}' SYNOD_NODES='{}' {rpc_url}PATH=\"{}:$PATH\"", file.display(), folder.display())
+    let variables = Vec::from_iter(urls.variables().into_iter().map(|(name, url)| format!("{name}='{url}' "))).concat();
+    format!("export SYNOD_DIR='{path}' SYNOD_NODES='{}' {variables}PATH=\"{}:$PATH\"", file.display(), folder.display())
 }
 
 fn as_text(dir: &NetworkDir, network: &Network, urls: &Urls, digest: &str, is_temporary: bool) -> String {
     let mut text = urls.rpc.as_ref().map(|url| format!("Ethereum JSON-RPC   {url}\n")).unwrap_or_default();
+    for MemberUrl { name, url } in members(urls) {
+        text += &format!("  as {name:<15}{url}\n");
+    }
     text += &format!("console             {}\n", urls.console);
     text += &format!("service identity    {digest}\n\nnodes\n");
     for node in &network.nodes {

@@ -1,6 +1,8 @@
 //! The sandbox with real processes. The e2e crate tests the networks in it.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::thread;
@@ -48,7 +50,7 @@ fn running(dir: &Path) -> (Child, u32) {
     let mut command = sandbox(&["--nodes", "1", "--rpc-port", "0", "--json", "--dir", dir.to_str().unwrap()]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut line = String::new();
-    std::io::BufRead::read_line(&mut std::io::BufReader::new(child.stdout.take().unwrap()), &mut line).unwrap();
+    BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
     let shown: serde_json::Value = serde_json::from_str(&line).unwrap();
     assert_eq!(shown["accounts"].as_array().unwrap().len(), 10);
     assert_eq!(shown["service_digest"].as_str().unwrap().len(), 64);
@@ -76,6 +78,32 @@ fn exec_returns_the_status_of_its_command() {
     assert!(stdout.starts_with("2.2\nhello\nhttp://127.0.0.1:"), "{stdout}");
 }
 
+/// The status with which the gateway at `url` answers a page of this `origin`.
+fn status_for_page(url: &str, origin: &str) -> String {
+    let mut stream = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
+    write!(stream, "GET / HTTP/1.1\r\nhost: localhost\r\norigin: {origin}\r\nconnection: close\r\n\r\n").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response.split(' ').nth(1).unwrap().to_owned()
+}
+
+#[test]
+fn only_local_pages_are_served_unless_one_is_allowed() {
+    let pages = ["http://localhost:5173", "https://page.example"];
+    for (options, expected) in [(&[][..], ["200", "403"]), (&["--allow-origin", pages[1]][..], ["403", "200"])] {
+        let mut command = sandbox(&["--nodes", "1", "--exec", "echo $SYNOD_RPC_URL $SYNOD_MEMBER_3_URL; exec cat"]);
+        let mut child = command.args(options).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
+        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        let (own, member) = line.trim_end().split_once(' ').unwrap();
+        for url in [own, member] {
+            assert_eq!(pages.map(|page| status_for_page(url, page)), expected, "{options:?} {url}");
+        }
+        // This closes the standard input of `cat`.
+        assert!(child.wait().unwrap().success());
+    }
+}
+
 #[test]
 fn a_stopped_sandbox_resumes() {
     let dir = tempfile::tempdir().unwrap();
@@ -86,17 +114,17 @@ fn a_stopped_sandbox_resumes() {
     assert_eq!(fs::read(dir.path().join("service.crt")).unwrap(), service);
     let other = sandbox(&["--nodes", "2", "--dir", dir.path().to_str().unwrap(), "--exec", "true"]).output().unwrap();
     assert_eq!(other.status.code(), Some(1));
-    assert!(text(&other.stderr).contains("has 1 nodes, not 2"), "{}", text(&other.stderr));
+    assert!(text(&other.stderr).contains("asks for 2, but the existing network has 1"), "{}", text(&other.stderr));
 
     let resume = |option: &str| {
         sandbox(&["--nodes", "1", option, "--exec", "echo started", "--dir"]).arg(dir.path()).output().unwrap()
     };
-    for option in ["--policy=confidential", "--signed-requests"] {
+    for option in ["--policy=transparent", "--signed-requests"] {
         let refused = resume(option);
         assert!(text(&refused.stderr).contains("differs from the settings"), "{}", text(&refused.stderr));
         assert!(refused.status.code() == Some(1) && refused.stdout.is_empty());
     }
-    assert_eq!(text(&resume("--policy=transparent").stdout), "started\n");
+    assert_eq!(text(&resume("--policy=confidential").stdout), "started\n");
 }
 
 #[test]

@@ -121,9 +121,7 @@ fn usual_rules(name: &str, chain_id: Option<u64>, kits: &[AdapterKit]) -> String
     }
     let evm = json!({"instances": [instance]}).to_string();
     let mut text = format!("[network]\nname = {}\n", Value::from(name));
-    for (adapter, settings) in
-        [(synod_log::NAME, ""), (synod_evm::NAME, &evm), (synod_payloads::NAME, r#"{"quota_mib": 1024}"#)]
-    {
+    for (adapter, settings) in founding::usual_adapters(&evm) {
         if kits.iter().any(|kit| kit.name == adapter) {
             text += &format!("[[adapter]]\nname = {adapter:?}\nsettings = {}\n", Value::from(settings));
         }

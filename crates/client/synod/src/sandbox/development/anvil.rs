@@ -65,7 +65,7 @@ async fn start_anvil() -> Result<(ProcessGroup, SocketAddr), Failure> {
     let mut child = started
         .map(ProcessGroup)
         .map_err(|error| format!("cannot start anvil: {error}"))
-        .hint("pass --policy confidential for Synod's own chain; or install Foundry; or run npm install @foundry-rs/anvil and add node_modules/.bin to PATH")?;
+        .hint("remove --policy transparent for Synod's own chain; or install Foundry; or run npm install @foundry-rs/anvil and add node_modules/.bin to PATH")?;
     let mut lines = BufReader::new(child.0.stdout.take().expect("it is piped")).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         if let Some(address) = line.strip_prefix("Listening on ").and_then(|address| address.parse().ok()) {

@@ -1,7 +1,7 @@
 //! `--dev`: a chain in memory serves the Ethereum URL, for test suites that set the time, take snapshots or impersonate accounts.
 //!
-//! A ledger cannot go back, and nodes must have no way to forge a sender. So the chain runs beside the nodes. With `--policy
-//! confidential`, it is [`synod_development`] in this process. Otherwise, it is [`anvil`].
+//! A ledger cannot go back, and nodes must have no way to forge a sender. So the chain runs beside the nodes. It is
+//! [`synod_development`] in this process, or [`anvil`] with `--policy transparent`.
 
 mod anvil;
 mod console;
@@ -11,6 +11,7 @@ mod synod;
 use std::net::Ipv4Addr;
 
 use synod_client::Network;
+use synod_gateway::Access;
 use tokio::net::TcpListener;
 
 use self::anvil::Anvil;
@@ -49,10 +50,8 @@ impl DevelopmentChain {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(cannot_listen)?;
         let url = format!("http://{}", listener.local_addr().map_err(cannot_listen)?);
         let (name, backend) = match args.policy {
-            Some(ReadPolicy::Confidential) => ("a development chain", Backend::Waiting(listener)),
-            Some(ReadPolicy::Transparent) | None => {
-                ("anvil", Backend::Anvil { _running: Anvil::start(listener).await? })
-            }
+            Some(ReadPolicy::Confidential) | None => ("a development chain", Backend::Waiting(listener)),
+            Some(ReadPolicy::Transparent) => ("anvil", Backend::Anvil { _running: Anvil::start(listener).await? }),
         };
         eprintln!("warning: with --dev, {name} serves the Ethereum URL from memory; nothing of it is in the ledger");
         Ok(Self { url, backend })
@@ -62,9 +61,14 @@ impl DevelopmentChain {
     ///
     /// # Errors
     /// If a certificate is unreadable, or `dir` is not writable.
-    pub fn start(self, dir: &NetworkDir, network: &Network) -> Result<Self, Failure> {
+    pub fn start(self, dir: &NetworkDir, network: &Network, access: Access) -> Result<Self, Failure> {
         let Backend::Waiting(listener) = self.backend else { return Ok(self) };
-        let _running = SynodChain::start(listener, &self.url, dir, network)?;
+        let _running = SynodChain::start(listener, &self.url, dir, network, access)?;
         Ok(Self { url: self.url, backend: Backend::Synod { _running } })
+    }
+
+    /// The URL for the organisation with this `name`. anvil has no organisations.
+    pub fn url_of(&self, name: &str) -> Option<String> {
+        matches!(self.backend, Backend::Synod { .. }).then(|| format!("{}/as/{name}", self.url))
     }
 }

@@ -16,7 +16,6 @@ use crate::command::json_rpc::actor_of;
 use crate::failure::{Failure, Hint};
 use crate::local_network::NetworkDir;
 use crate::local_network::development_url::PublishedUrl;
-use crate::sandbox::access;
 use crate::sandbox::accounts::{DEV_ACCOUNTS, FURTHER_KEYS};
 use crate::sandbox::create::CHAIN_ID;
 
@@ -30,10 +29,16 @@ pub struct SynodChain {
 
 impl SynodChain {
     /// Serves a new chain on `listener`, whose address is `url`.
-    pub fn start(listener: TcpListener, url: &str, dir: &NetworkDir, network: &Network) -> Result<Self, Failure> {
+    pub fn start(
+        listener: TcpListener,
+        url: &str,
+        dir: &NetworkDir,
+        network: &Network,
+        access: Access,
+    ) -> Result<Self, Failure> {
         let keys = DEV_ACCOUNTS.iter().map(|account| account.private_key).chain(FURTHER_KEYS).map(secret_key).collect();
         let options = Options { chain_id: CHAIN_ID, keys, organisations: organisations(dir, network)? };
-        let server = serve(listener, options, access(dir))?;
+        let server = serve(listener, options, access)?;
         Ok(Self { _url: PublishedUrl::new(dir.path(), &network.service, url)?, _server: server })
     }
 }
