@@ -69,7 +69,7 @@ fn an_absent_node_returns_with_a_snapshot_and_a_new_key() {
 
 #[test]
 fn cosigners_confirm_the_snapshot_of_an_absent_node() {
-    return_after_absence(&["--cosigned"], false);
+    return_after_absence(&["--cosigned", "--signed-requests=false"], false);
 }
 
 /// The sender could be a node that members have removed meanwhile, with a branch of its own.

@@ -88,7 +88,15 @@ impl Bonded {
 
 #[test]
 fn the_bond_of_a_liar_is_frozen_and_forfeited_once() {
-    let bonded = Bonded::new(Sandbox::with_lying(&["--nodes", "5", "--members", "5"]));
+    let bonded = Bonded::new(Sandbox::with_lying(&[
+        "--nodes",
+        "5",
+        "--members",
+        "5",
+        "--cosigned=false",
+        "--policy",
+        "transparent",
+    ]));
     let (sandbox, liar) = (&bonded.sandbox, leader(&bonded.sandbox).id);
     let key = bonded.lock_for(liar);
     let write = |_liar| drop(sandbox.synod(&["log", "put", "--key", "1", "--message", "in two histories"]));
@@ -112,7 +120,7 @@ fn the_bond_of_a_liar_is_frozen_and_forfeited_once() {
 
 #[test]
 fn a_node_needs_a_bond_to_join_and_gets_it_back_after_the_notice() {
-    let bonded = Bonded::new(Sandbox::with_arguments(&["--cosigned", "--signed-requests"]));
+    let bonded = Bonded::new(Sandbox::with_arguments(&["--cosigned", "--policy", "transparent"]));
     let sandbox = &bonded.sandbox;
     let (_, proposal) = join_node(sandbox, 5, "127.0.0.1:1");
     let (file, member) = (proposal.display().to_string(), sandbox.dir.join("members/member-1").display().to_string());

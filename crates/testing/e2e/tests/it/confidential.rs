@@ -35,7 +35,7 @@ fn the_supply_chain_shows_each_reader_its_part() {
 }
 
 fn sandbox() -> Sandbox {
-    Sandbox::with_arguments(&["--policy", "confidential", "--participants", "3"])
+    Sandbox::with_arguments(&["--participants", "3"])
 }
 
 /// Installs the npm packages, and returns the shell command that runs the tests in `directory` of the repository.

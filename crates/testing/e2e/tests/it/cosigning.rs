@@ -48,7 +48,7 @@ fn the_example_robs_only_the_ordinary_network() {
 /// The leader names the first account as the sender of a transfer of nothing, which no known key has signed.
 #[test]
 fn of_seven_nodes_none_shows_a_forged_transfer() {
-    let sandbox = Sandbox::with_lying(&["--nodes", "7", "--cosigned"]);
+    let sandbox = Sandbox::with_lying(&["--nodes", "7", "--cosigned", "--signed-requests=false"]);
     let rpc = |node: usize, method: &str, params: Value| {
         let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
         sandbox.client(node).post("/app/evm/main", request.to_string()).unwrap()
@@ -80,7 +80,7 @@ fn of_seven_nodes_none_shows_a_forged_transfer() {
 
 #[test]
 fn leaders_that_censor_or_make_up_answers_are_replaced() {
-    let sandbox = Sandbox::with_lying(&["--cosigned"]);
+    let sandbox = Sandbox::with_lying(&["--cosigned", "--signed-requests=false"]);
     for (key, lie) in [(1, "censor"), (2, "forge-answer")] {
         let leading = leader(&sandbox);
         let liar = leading.id;
@@ -100,7 +100,7 @@ fn leaders_that_censor_or_make_up_answers_are_replaced() {
 
 #[test]
 fn a_receipt_made_with_the_service_key_alone_is_refused() {
-    let sandbox = Sandbox::with_arguments(&["--cosigned"]);
+    let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests=false"]);
     let file = certified(&sandbox, &sandbox.put(1, "true"));
     let by = verify_from_genesis(&sandbox, &file).succeeded().json()["certified"].clone();
     assert_eq!(sandbox.synod(&["receipt", "verify", &file, "--json"]).succeeded().json()["certified"], by);
@@ -131,7 +131,7 @@ fn a_receipt_made_with_the_service_key_alone_is_refused() {
 
 #[test]
 fn members_switch_the_mode_on_and_change_the_voters_under_load() {
-    let sandbox = Sandbox::with_arguments(&["--nodes", "5", "--members", "5"]);
+    let sandbox = Sandbox::with_arguments(&["--nodes", "5", "--members", "5", "--cosigned=false"]);
     let load = Load::paced(&sandbox, 2);
     let before = sandbox.put(1_000_000, "before");
     assert_refused(&sandbox.synod(&["receipt", "get", &before, "--certified"]), "has no certificate");
@@ -165,7 +165,7 @@ fn members_switch_the_mode_on_and_change_the_voters_under_load() {
 
 #[test]
 fn only_signed_writes_are_executed() {
-    let sandbox = Sandbox::with_lying(&["--cosigned", "--signed-requests"]);
+    let sandbox = Sandbox::with_lying(&["--cosigned"]);
     let mut client = sandbox.client(leader(&sandbox).id as usize % 4);
     let (now, zeros) = (std::time::UNIX_EPOCH.elapsed().unwrap().as_micros(), "0".repeat(128));
     let id = wait_until("the node names a transaction", || client.new_request_id().ok());
@@ -196,7 +196,7 @@ fn only_signed_writes_are_executed() {
 
 #[test]
 fn a_client_signs_its_waiting_writes_together() {
-    let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests"]);
+    let sandbox = Sandbox::with_arguments(&["--cosigned"]);
     sandbox.synod(&["bench", "log", "--depth", "1000", "--transactions", "1000", "--node", "2"]).succeeded();
     let metrics = sandbox.client(1).get("/node/metrics").unwrap().text();
     let verified = metrics.lines().find_map(|line| line.strip_prefix("synod_request_signatures_verified_total "));
@@ -206,7 +206,7 @@ fn a_client_signs_its_waiting_writes_together() {
 
 #[test]
 fn without_signed_requests_a_leader_can_invent_a_call() {
-    let sandbox = Sandbox::with_lying(&["--cosigned"]);
+    let sandbox = Sandbox::with_lying(&["--cosigned", "--signed-requests=false"]);
     let mut key = 0;
     // Until the liar is the leader when the write arrives.
     wait_until("an honest node has a message that no client has sent", || {

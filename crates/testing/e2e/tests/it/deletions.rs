@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use synod_e2e::{Finished, Options, Sandbox, wait_until};
 
 fn cosigned() -> Sandbox {
-    Sandbox::with_arguments(&["--cosigned", "--signed-requests"])
+    Sandbox::with_arguments(&["--cosigned"])
 }
 
 fn as_member(sandbox: &Sandbox, number: u8, command: &str) -> Finished {
@@ -78,7 +78,7 @@ fn an_older_network_needs_protocol_7_and_a_vote() {
     let shown = template.synod(&["constitution", "show"]).succeeded().stdout;
     let template = template.stop();
     let older =
-        shown.replace(r#","revision":5"#, "").replace(r#", "revision": 2"#, "").replace(r#", "expiry": true"#, "");
+        shown.replace(r#", "revision": 5"#, "").replace(r#", "revision": 2"#, "").replace(r#", "expiry": true"#, "");
     let older = older.replace(r#"{"deletions": true}"#, "").replace("protocol = 8", "protocol = 6");
     let of_template = ["public_key", "claims", "encryption_key", "hybrid_keys"];
     let lines = older.lines().filter(|line| !of_template.iter().any(|key| line.starts_with(key)));

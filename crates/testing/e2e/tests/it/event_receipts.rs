@@ -15,7 +15,7 @@ use crate::gateway::Gateway;
 #[test]
 fn a_payee_proves_its_payment_offline() {
     let workspace = Workspace::new();
-    let sandbox = Sandbox::with_arguments(&["--nodes", "1", "--policy", "confidential", "--participants", "2"]);
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1", "--participants", "2"]);
     let (payer_gateway, payer_url) = start_gateway(&sandbox, "participants/participant-2");
     let pay = format!("node {} {} {payer_url}", script("pay.mjs"), quoted(synod_tools::npm()));
     let payment = sandbox.shell(&pay).succeeded().json();

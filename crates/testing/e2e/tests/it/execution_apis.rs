@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use synod_e2e::{Sandbox, decide};
 
 use crate::confidential::quoted;
+use crate::stock_tools::transparent_sandbox;
 
 /// The cases that fail, by design. The page on compatibility gives the reasons.
 const KNOWN_FAILURES: [&str; 3] = ["eth_sendRawTransaction/", "testing_buildBlockV1/", "txpool_content/"];
@@ -25,7 +26,7 @@ fn only_the_known_cases_fail() {
 #[test]
 fn an_imported_chain_continues_and_can_be_explored() {
     let Some(files) = synod_tools::data("evm/rpc-compat") else { return };
-    let sandbox = Sandbox::start();
+    let sandbox = transparent_sandbox();
     let import = |genesis: &Path| {
         let files = format!("--genesis {} --chain {}", quoted(genesis), quoted(&files.join("chain.rlp")));
         sandbox.shell(&format!("synod evm import {files} --instance old"))

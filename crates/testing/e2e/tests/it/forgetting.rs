@@ -65,7 +65,7 @@ fn reads_and_starts_restore_forgotten_keys() {
 /// Of five organisations, three are needed. The thief has whole directories and `platform.key`, and runs their nodes too.
 #[test]
 fn two_of_five_directories_open_no_forgotten_block() {
-    let sandbox = Sandbox::with_arguments(&["--nodes", "5", "--members", "5"]);
+    let sandbox = Sandbox::with_arguments(&["--nodes", "5", "--members", "5", "--cosigned=false"]);
     write_old_message(&sandbox);
     for node in &sandbox.nodes {
         wait_until("the node forgets its old keys", || fs::read_to_string(node.dir.join("log")).ok()?.find(FORGOT));

@@ -13,10 +13,10 @@ use crate::snapshots::{all_clients, compare_history};
 #[test]
 fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     // Only its constitution and its members are needed.
-    let template = Sandbox::with_arguments(&["--validators", "1"]);
+    let template = Sandbox::with_arguments(&["--validators", "1", "--policy", "transparent"]);
     let constitution = template.synod(&["constitution", "show"]).succeeded().stdout;
     // These settings of the sandbox need protocol 6 or 7.
-    let constitution = constitution.replace(r#","revision":5"#, "").replace(r#", "revision": 2"#, "");
+    let constitution = constitution.replace(r#", "revision": 5"#, "").replace(r#", "revision": 2"#, "");
     let constitution = constitution.replace(r#", "unique_ids": true, "expiry": true"#, "");
     let constitution = constitution.replace(r#"{"deletions": true}"#, "");
     let template = template.stop();

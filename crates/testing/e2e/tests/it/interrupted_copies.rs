@@ -15,7 +15,7 @@ use crate::snapshots::write_until_copies_are_offered;
 
 #[test]
 fn a_node_joins_after_a_stop_and_a_kill_during_its_copy() {
-    let stopped = Sandbox::with_arguments(&["--cosigned"]).stop();
+    let stopped = Sandbox::with_arguments(&["--cosigned", "--signed-requests=false"]).stop();
     stopped.nodes.iter().for_each(|node| node.configure([("snapshot_interval_mib", 1.into())]));
     let sandbox = stopped.resume();
     write_until_copies_are_offered(&sandbox);

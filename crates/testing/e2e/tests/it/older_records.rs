@@ -140,7 +140,7 @@ fn nodes_without_the_keys_send_older_records() {
 
 #[test]
 fn cosigners_certify_the_snapshot_of_a_new_node() {
-    let stopped = Sandbox::with_arguments(&["--cosigned", "--policy", "transparent"]).stop();
+    let stopped = Sandbox::with_arguments(&["--cosigned", "--signed-requests=false", "--policy", "transparent"]).stop();
     stopped.nodes.iter().for_each(|node| node.configure(frequent_snapshots()));
     let sandbox = stopped.resume();
     sandbox.synod(&["bench", "erc20", "--transactions", "2000"]).succeeded();

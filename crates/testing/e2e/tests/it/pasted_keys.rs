@@ -8,6 +8,6 @@ use crate::confidential::quoted;
 #[test]
 fn no_command_or_gateway_sends_or_prints_a_key() {
     let script = synod_tools::source("pasted_keys.py");
-    let sandbox = Sandbox::with_arguments(&["--policy", "confidential", "--nodes", "1", "--participants", "2"]);
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1", "--participants", "2"]);
     sandbox.shell(&format!("python3 -B {}", quoted(&script))).succeeded();
 }

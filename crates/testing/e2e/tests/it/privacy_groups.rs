@@ -7,6 +7,6 @@ use crate::confidential::quoted;
 #[test]
 fn unmodified_clients_pass_their_own_tests() {
     let tools = quoted(synod_tools::quorum());
-    let sandbox = Sandbox::with_arguments(&["--participants", "3"]);
+    let sandbox = Sandbox::with_arguments(&["--participants", "3", "--policy", "transparent"]);
     sandbox.shell(&format!("cd {tools} && node --test-reporter spec clients.test.mjs")).succeeded();
 }

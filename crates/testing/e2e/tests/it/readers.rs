@@ -30,7 +30,7 @@ fn private_messages_and_receipts_reach_only_readers() {
 
 #[test]
 fn benchmarks_run_on_a_confidential_network() {
-    let sandbox = Sandbox::with_arguments(&["--policy", "confidential"]);
+    let sandbox = Sandbox::start();
     for workload in ["erc20", "call", "history"] {
         sandbox.synod(&["bench", workload, "--transactions", "100"]).succeeded();
     }
@@ -38,7 +38,7 @@ fn benchmarks_run_on_a_confidential_network() {
 
 #[test]
 fn members_are_warned_before_they_add_readers() {
-    let sandbox = Sandbox::with_arguments(&["--policy", "confidential"]);
+    let sandbox = Sandbox::start();
     let mut settings = sandbox.synod(&["constitution", "show", "--adapter", "evm"]).succeeded().json();
     settings["policy"] = "transparent".into();
     settings["auditors"] = sandbox.synod(&["log", "group", "a", "member-2", "--json"]).json()["actors"].take();

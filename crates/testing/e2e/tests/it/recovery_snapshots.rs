@@ -136,7 +136,7 @@ fn a_recovery_applies_the_ledger_if_no_snapshot_is_usable() {
 
 #[test]
 fn a_cosigned_recovery_needs_the_signatures_of_a_quorum() {
-    let sandbox = with_history(&["--cosigned"]);
+    let sandbox = with_history(&["--cosigned", "--signed-requests=false"]);
     wait_for_signatures(&sandbox.nodes[0].dir);
     let falsify_two = |copy: &Path| {
         for file in files(copy, "signatures", "sealed") {

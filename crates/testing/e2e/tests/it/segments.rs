@@ -118,13 +118,13 @@ fn the_ledger_confirms_the_snapshot_of_an_earlier_key() {
 fn cosigners_confirm_the_snapshot_of_an_earlier_key() {
     let remove_signatures =
         |dir: &Path| sealed(dir, "signatures").iter().for_each(|file| fs::remove_file(file).unwrap());
-    renew_two_keys(with_history(&["--cosigned"]), remove_signatures);
+    renew_two_keys(with_history(&["--cosigned", "--signed-requests=false"]), remove_signatures);
 }
 
 /// The peers have lost their snapshots, so they could confirm nothing.
 #[test]
 fn stored_signatures_confirm_the_snapshot_of_an_earlier_key() {
-    let sandbox = with_history(&["--cosigned"]);
+    let sandbox = with_history(&["--cosigned", "--signed-requests=false"]);
     let (identity, dir) = (sandbox.identity.clone(), sandbox.nodes[0].dir.clone());
     wait_for_signatures(&dir);
     let stopped = sandbox.stop();

@@ -31,7 +31,7 @@ fn the_example_hides_a_trade_from_a_rival() {
 
 #[test]
 fn the_command_sets_rules_and_refuses_faults() {
-    let sandbox = Sandbox::with_arguments(&["--policy", "confidential", "--nodes", "1"]);
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
     let vault = Vault::deploy(&sandbox);
     protects_from_a_windows_file(&vault);
     refuses_each_fault_with_its_line(&vault);
@@ -43,7 +43,7 @@ fn the_command_sets_rules_and_refuses_faults() {
 
 #[test]
 fn rules_hold_with_cosignatures_and_after_a_restart() {
-    let sandbox = Sandbox::with_arguments(&["--policy", "confidential", "--cosigned", "--nodes", "4"]);
+    let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests=false", "--nodes", "4"]);
     let vault = Vault::deploy(&sandbox);
     vault.write("rules.toml", RULES);
     vault.command("protect", "--rules rules.toml").succeeded();

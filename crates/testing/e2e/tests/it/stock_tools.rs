@@ -8,7 +8,7 @@ use synod_e2e::{Finished, Options, Sandbox, wait_until};
 
 #[test]
 fn unmodified_ethers_works() {
-    let sandbox = Sandbox::start();
+    let sandbox = transparent_sandbox();
     let mut node = synod_tools::command("node");
     node.args(["ethers-story.mjs", &account(&sandbox, 0).key]).env("SYNOD_RPC_URL", &sandbox.rpc_url);
     let story = Finished::from(node.current_dir(synod_tools::npm()).output().expect("node runs")).succeeded();
@@ -44,10 +44,15 @@ fn unmodified_ethers_works() {
 
 #[test]
 fn subscriptions_work_over_websocket() {
-    let sandbox = Sandbox::start();
+    let sandbox = transparent_sandbox();
     let mut node = synod_tools::command("node");
     node.args(["websocket.test.mjs", &account(&sandbox, 0).key]).env("SYNOD_RPC_URL", &sandbox.rpc_url);
     Finished::from(node.current_dir(synod_tools::npm()).output().expect("node runs")).succeeded();
+}
+
+/// These tools have no login. `confidential.rs` tests them with one.
+pub fn transparent_sandbox() -> Sandbox {
+    Sandbox::with_arguments(&["--policy", "transparent"])
 }
 
 /// A sandbox with `--dev` that runs `script`, with anvil, cast and node in PATH.
@@ -61,24 +66,30 @@ fn development_sandbox(script: &str) -> Command {
     sandbox
 }
 
+/// Like [`development_sandbox`], with anvil as the chain.
+fn anvil_sandbox(script: &str) -> Command {
+    let mut sandbox = development_sandbox(script);
+    sandbox.args(["--policy", "transparent"]);
+    sandbox
+}
+
 #[test]
 fn the_development_profile_imitates_hardhat() {
-    Finished::from(development_sandbox("node development.test.mjs").output().unwrap()).succeeded();
+    Finished::from(anvil_sandbox("node development.test.mjs").output().unwrap()).succeeded();
 }
 
 #[test]
 fn the_confidential_development_chain_imitates_hardhat() {
     // Otherwise, the times of blocks would depend on the machine's clock.
     let script = "cast rpc --rpc-url $SYNOD_RPC_URL anvil_setBlockTimestampInterval 1 && node development.test.mjs";
-    let mut sandbox = development_sandbox(script);
-    Finished::from(sandbox.args(["--policy", "confidential"]).output().unwrap()).succeeded();
+    Finished::from(development_sandbox(script).output().unwrap()).succeeded();
 }
 
 #[test]
 fn the_confidential_development_chain_applies_access_rules() {
     let mut sandbox = development_sandbox(r#"node "$TESTS/confidential-development.test.mjs""#);
     sandbox.env("TESTS", synod_tools::source("npm"));
-    Finished::from(sandbox.args(["--policy", "confidential"]).output().unwrap()).succeeded();
+    Finished::from(sandbox.output().unwrap()).succeeded();
 }
 
 /// The creation code calls `log(uint256)` with 42 at the address of `console.log`.
@@ -101,7 +112,7 @@ const FIRST_ACCOUNT: &str = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
 fn the_development_profile_ends_anvil_behind_a_script() {
     let (folder, anvil) = (tempfile::tempdir().unwrap(), "node_modules/@foundry-rs/anvil-linux-amd64/bin/anvil");
     let script = folder.path().join("anvil");
-    let mut sandbox = development_sandbox("true");
+    let mut sandbox = anvil_sandbox("true");
     // A shell writes it: this process would pass the open file to the children of other tests, and then it cannot run.
     let write = format!(r#"printf '#!/bin/sh\n%s "$@"\nexit\n' {anvil} >"$0" && chmod +x "$0""#);
     assert!(Command::new("sh").args(["-c", &write]).arg(&script).status().unwrap().success());
@@ -113,7 +124,7 @@ fn the_development_profile_ends_anvil_behind_a_script() {
 fn the_development_profile_can_go_back() {
     let script = "export ETH_RPC_URL=$SYNOD_RPC_URL; id=$(cast rpc evm_snapshot) && cast rpc hardhat_mine 0x9 >/dev/null && \
                   cast block-number && cast rpc evm_revert $id && cast block-number && cast chain-id";
-    let mut sandbox = development_sandbox(script);
+    let mut sandbox = anvil_sandbox(script);
     assert_eq!(Finished::from(sandbox.output().unwrap()).succeeded().stdout, "9\ntrue\n0\n1337\n");
     assert!(Finished::from(sandbox.env("PATH", "").output().unwrap()).stderr.contains("install Foundry"));
 }
@@ -121,7 +132,7 @@ fn the_development_profile_can_go_back() {
 /// A transaction that arrives again is no new payment, and tools are told so.
 #[test]
 fn ethers_payments_arrive() {
-    let sandbox = Sandbox::start();
+    let sandbox = transparent_sandbox();
     let (senders, payments) = (30, 8);
     let mut node = synod_tools::command("node");
     node.args(["payments.mjs", &account(&sandbox, 0).key, &senders.to_string(), &payments.to_string()]);
@@ -140,7 +151,7 @@ fn ethers_payments_arrive() {
 
 #[test]
 fn unmodified_cast_works() {
-    let sandbox = Sandbox::start();
+    let sandbox = transparent_sandbox();
     let (owner, friend) = (account(&sandbox, 0), account(&sandbox, 1));
     let cast = |arguments: &[&str]| cast(&sandbox, arguments);
     let words = |arguments: &[&str]| cast(arguments).succeeded().stdout.trim().to_owned();

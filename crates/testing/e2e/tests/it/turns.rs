@@ -8,7 +8,7 @@ use synod_e2e::{Client, RunningNode, Sandbox, leader, run, status, wait_until};
 use synod_types::TxId;
 
 fn with_turns_of(seconds: u32) -> Sandbox {
-    let sandbox = Sandbox::with_lying(&["--cosigned"]);
+    let sandbox = Sandbox::with_lying(&["--cosigned", "--signed-requests=false"]);
     sandbox.decide(&format!("action = 'set_turn'\nseconds = {seconds}"));
     sandbox
 }

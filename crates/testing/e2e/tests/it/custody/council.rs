@@ -11,7 +11,8 @@ use super::{Custody, now};
 
 #[test]
 fn each_step_of_a_vote_warns_of_missing_origins() {
-    let sandbox = Sandbox::with_arguments(&["--cosigned", "--bitcoin"]);
+    let sandbox =
+        Sandbox::with_arguments(&["--cosigned", "--signed-requests=false", "--bitcoin", "--policy", "transparent"]);
     let custody = Custody { sandbox, chain: Arc::new(Mutex::new(Chain::new(now()))) };
     let sandbox = &custody.sandbox;
     let mut settings = settings(&custody.deploy_contract());

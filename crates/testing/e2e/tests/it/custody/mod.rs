@@ -121,7 +121,7 @@ pub fn now() -> u32 {
 
 #[test]
 fn a_deposit_is_minted_and_withdrawn_under_two_keys() {
-    let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests", "--bitcoin", "--nodes", "5"]);
+    let sandbox = Sandbox::with_arguments(&["--cosigned", "--bitcoin", "--nodes", "5", "--policy", "transparent"]);
     let it = Custody { sandbox, chain: Arc::new(Mutex::new(Chain::new(now()))) };
     let sandbox = &it.sandbox;
     assert!(sandbox.synod(&["bitcoin", "status"]).stderr.contains("members have not configured"));

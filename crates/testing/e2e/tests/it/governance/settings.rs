@@ -7,13 +7,14 @@ use serde_json::{Value, json};
 use synod_e2e::{Finished, Sandbox, run, status, wait_until};
 
 use super::world::World;
+use crate::stock_tools::transparent_sandbox;
 
 /// PUSH1 1, CLZ (EIP-7939, Osaka), PUSH0, MSTORE, PUSH1 32, PUSH0, RETURN, as creation code.
 const COUNT_LEADING_ZEROS: &str = "0x60011e5f5260205ff3";
 
 #[test]
 fn members_can_add_a_chain_and_adopt_a_fork() {
-    let world = World::with_nodes(3);
+    let world = World::of(transparent_sandbox());
     let accounts: Value = serde_json::from_slice(&fs::read(world.sandbox.dir.join("accounts.json")).unwrap()).unwrap();
     let [address, key] = ["address", "private_key"].map(|field| accounts[0][field].as_str().unwrap().to_owned());
     let create = ["send", "--json", "--private-key", &key, "--create", COUNT_LEADING_ZEROS];

@@ -19,7 +19,11 @@ impl World {
 
     /// As many nodes, three members, one participant.
     pub fn with_nodes(count: u64) -> Self {
-        let sandbox = Sandbox::with_arguments(&["--nodes", &count.to_string()]);
+        Self::of(Sandbox::with_arguments(&["--nodes", &count.to_string()]))
+    }
+
+    /// The members and the participant of this sandbox.
+    pub fn of(sandbox: Sandbox) -> Self {
         Self { sandbox, folder: tempfile::tempdir().unwrap() }
     }
 

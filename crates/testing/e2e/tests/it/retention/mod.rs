@@ -281,7 +281,7 @@ fn nodes_join_and_renew_their_keys_after_a_deletion() {
 
 #[test]
 fn cosigners_join_and_renew_their_keys_after_a_deletion() {
-    continue_after_deletions(&["--cosigned"]);
+    continue_after_deletions(&["--cosigned", "--signed-requests=false"]);
 }
 
 #[test]

@@ -122,7 +122,7 @@ fn a_node_replaces_its_damaged_snapshots() {
 
 #[test]
 fn a_cosigner_replaces_its_damaged_snapshots() {
-    replace_damaged_snapshots(&["--cosigned"]);
+    replace_damaged_snapshots(&["--cosigned", "--signed-requests=false"]);
 }
 
 #[test]

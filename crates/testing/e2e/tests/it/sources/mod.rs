@@ -23,7 +23,7 @@ use crate::secrets::{Haystack, files_below};
 use crate::stock_tools::{account, cast};
 
 fn alone() -> World {
-    World::new(Sandbox::with_arguments(&["--nodes", "1"]))
+    World::new(Sandbox::with_arguments(&["--nodes", "1", "--policy", "transparent"]))
 }
 
 /// Returns the output of `synod ledger replay`.
@@ -235,8 +235,7 @@ fn no_host_sees_credential_question_or_response() {
     const PATH: &str = "/v1/planted-question-88d2a6f1";
     const MARKER: &str = "planted-response-3be05f17c4";
     let server = Server::start(Flaw::None, |target, tls| ok(tls, if target == PATH { MARKER } else { SECRET }));
-    let world =
-        World::new(Sandbox::with_arguments(&["--record-boundary", "--policy", "confidential", "--participants", "2"]));
+    let world = World::new(Sandbox::with_arguments(&["--record-boundary", "--participants", "2"]));
     let credential = || world.credential(&server.origin, &format!("Bearer {SECRET}"));
     let before = world.approval("before", &server, &credential());
     world.decide(&[before, "action = 'rotate_service_identity'".into()]);
@@ -258,7 +257,12 @@ fn no_host_sees_credential_question_or_response() {
     // Another organisation does not see the event with the question.
     let [own, other] = ask("eth_getLogs", &format!(r#"[{{"address": "0x{:040x}", "fromBlock": "0x0"}}]"#, 0x5050));
     assert!(own[0].is_object() && other.as_array().unwrap().is_empty(), "{own}\n{other}");
-    // The asker emits a public event, so the transaction with the answer is visible, but blank.
+    let [_, other] = ask("eth_getTransactionByHash", &format!("[{:?}]", got.transaction));
+    assert!(other.is_null(), "{other}");
+    // Once the asker's event is public, the transaction with the answer is visible, but blank.
+    world.sandbox.synod(&["contract", "open", &world.contract, "--yes"]).succeeded();
+    let hash = format!("[{:?}]", got.transaction);
+    wait_until("the first node shows it", || ask("eth_getTransactionByHash", &hash)[1].is_object().then_some(()));
     let [own, other] = ask("eth_getTransactionByHash", &format!("[{:?}]", got.transaction));
     assert!(own["input"].as_str().unwrap().len() > 200, "{own}");
     let zero = format!("0x{:040x}", 0);
@@ -291,7 +295,7 @@ fn with_cosignatures_the_voters_must_agree() {
         seen.push(target.to_owned());
         ok(tls, &format!(r#"{{"served": {place}, "value": {}}}"#, target[4..].split(',').nth(place).unwrap()))
     });
-    let world = World::new(Sandbox::with_arguments(&["--cosigned", "--signed-requests"]));
+    let world = World::new(Sandbox::with_arguments(&["--cosigned"]));
     world.decide(&[world.approval("equal", &server, ""), world.approval("median", &server, "agreement = 'median'")]);
     assert_eq!(world.get("equal", "/v1/666,5,5,5", "/value"), "Answered 200 5");
     assert_eq!(world.get("equal", "/v1/1,2,1,2", "/value"), "Disagreed 0");

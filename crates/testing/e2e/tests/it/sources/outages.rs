@@ -148,5 +148,5 @@ fn none_is_paid_twice_by_a_leader() {
 
 #[test]
 fn none_is_paid_twice_by_the_voters() {
-    pay_through_outages(Sandbox::with_arguments(&["--cosigned"]));
+    pay_through_outages(Sandbox::with_arguments(&["--cosigned", "--signed-requests=false"]));
 }

@@ -84,7 +84,7 @@ fn each_is_paid_once_although_leaders_die() {
 
 #[test]
 fn each_is_paid_once_although_all_voters_send_it() {
-    pay_while_leaders_die(Sandbox::with_arguments(&["--cosigned"]));
+    pay_while_leaders_die(Sandbox::with_arguments(&["--cosigned", "--signed-requests=false"]));
 }
 
 #[test]

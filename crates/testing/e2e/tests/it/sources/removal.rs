@@ -22,7 +22,8 @@ fn remove_the_asker(arguments: &[&str], copies: usize) {
             ok(tls, "late")
         }
     });
-    let mut world = World::new(Sandbox::with_arguments(arguments));
+    // Another organisation reads the answers.
+    let mut world = World::new(Sandbox::with_arguments(&[arguments, &["--policy", "transparent"]].concat()));
     world.decide(&[world.approval("slow", &server, "timeout_ms = 30000")]);
     let sent = world.ask("slow", "/v1/first", "");
     wait_until("all copies are on their way", || (arrived.load(Ordering::Relaxed) == copies).then_some(()));
@@ -48,5 +49,5 @@ fn the_questions_of_a_removed_actor_get_their_callbacks() {
 
 #[test]
 fn voters_cosign_the_callbacks_of_a_removed_actor() {
-    remove_the_asker(&["--cosigned"], 4);
+    remove_the_asker(&["--cosigned", "--signed-requests=false"], 4);
 }
