@@ -38,6 +38,8 @@ fn each_kind_of_action_can_be_applied_and_reverted() {
         code.trim(),
         BUILD.replace("1.2", "1.1")
     ));
+    // The rows end by removing these settings, which a new network has.
+    world.decide("[[action]]\naction = 'set_proposal_expiry'\n\n[[action]]\naction = 'set_state_quota'\n");
     let at_first = world.constitution();
     let rows = rows(&add_node, &eve);
     for column in 0..3 {
