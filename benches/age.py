@@ -277,7 +277,7 @@ def main() -> int:
     parser.add_argument("--cosigned", action="store_true", help="use four co-signers instead of three nodes")
     options = parser.parse_args()
 
-    network = Network(options.folder.resolve(), "--policy", "confidential", *["--cosigned"] * options.cosigned)
+    network = Network(options.folder.resolve(), *["--cosigned", "--signed-requests=false"] * options.cosigned)
     costs: dict[str, list[float]] = {}
     try:
         for node in network.nodes:

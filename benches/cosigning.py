@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 from sandbox import WORKLOADS, Sandbox
 
-MODES = {"ordinary": [], "co-signed": ["--cosigned"], "and signed": ["--cosigned", "--signed-requests"]}
+MODES = {"ordinary": ["--cosigned=false"], "co-signed": ["--signed-requests=false"], "and signed": []}
 
 
 def main(rounds: int, program: str) -> None:

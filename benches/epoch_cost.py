@@ -25,7 +25,7 @@ def longest_wait(network: Sandbox) -> float:
 
 def measure(program: str, organisations: int) -> None:
     count = str(organisations)
-    with Sandbox(program, "--nodes", count, "--members", count) as network:
+    with Sandbox(program, "--nodes", count, "--members", count, "--cosigned=false") as network:
         without_epochs = longest_wait(network)
         epochs = f"{{ length_seconds = {EPOCH_SECONDS}, key_lifetime_seconds = 600 }}"
         decide(network, f'action = "set_epochs"\nvalue = {epochs}')

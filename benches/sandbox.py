@@ -35,8 +35,8 @@ WORKLOADS = {
 OPTIONS = {
     "call": ["--policy", "confidential"],
     "confidential": ["--policy", "confidential"],
-    "signed": "--nodes 4 --members 4 --cosigned --signed-requests".split(),
-    **dict.fromkeys(["cosigned", "cosigned-one", "cosigned-erc20"], "--nodes 4 --members 4 --cosigned".split()),
+    "signed": ["--cosigned", "--signed-requests"],
+    **dict.fromkeys(["cosigned", "cosigned-one", "cosigned-erc20"], ["--cosigned", "--signed-requests=false"]),
 }
 
 
@@ -54,10 +54,12 @@ def processes_of(node):
 
 
 class Sandbox:
-    """Runs until the end of a `with` block."""
+    """Runs until the end of a `with` block. It is transparent unless the options name a policy, like the networks that it is compared with."""
 
     def __init__(self, synod, *options):
         hold = 'echo "ready $SYNOD_NODES $SYNOD_RPC_URL"; cat'
+        if "--policy" not in options:
+            options += ("--policy", "transparent")
         self.synod, pipe = synod, subprocess.PIPE
         with tempfile.TemporaryFile("w+") as said:
             self.process = subprocess.Popen(

@@ -26,7 +26,7 @@ WORKLOADS = {
     "one": ("one write in flight, median latency", "log --connections 1 --depth 1 --duration 1"),
     "erc20": ("ERC-20 transfers", "erc20 --transactions 10000"),
     "mainnet": ("replayed transactions of Ethereum mainnet", "replay BLOCKS --batch 100"),
-    "call": ("`eth_call`, in a sandbox with `--policy confidential`", "call --duration 1"),
+    "call": ("`eth_call`, under the confidential policy", "call --duration 1"),
 }
 
 RATIOS = {

@@ -1,6 +1,6 @@
 // Can a client distinguish hidden records from absent ones by the time of their reads?
 //
-//     synod sandbox --policy confidential --exec 'node benches/timing.mjs'
+//     synod sandbox --exec 'node benches/timing.mjs'
 //
 // Reads each pair 1,000 times in random order, directly from a node, and prints the z of the Mann-Whitney U test. Below 3, the test
 // cannot distinguish the two. The last pair is a control: its times do differ. Needs ethers, which ./test.sh --all installs.

@@ -13,13 +13,14 @@ status_with_one_leader() {
 follow start/tutorial 'kill -9' 'synod node status --json' 'eventually status_with_one_leader' \
     'synod node status' 'eventually synod node status'
 await_voters 3
-follow start/tutorial 'cast send' >balance.txt
-grep -x 1 balance.txt
+follow start/tutorial 'cast send' >payment.txt
+printf '1\nnull\n' | diff - payment.txt
 
 BYTECODE=$(jq -r .Token.bytecode "$SYNOD_NPM/contracts.json")
 export BYTECODE TO=0x0000000000000000000000000000000000000042
 follow develop/ethereum 'balanceOf' >transfer.txt
 grep -x 7 transfer.txt
+follow develop/ethereum 'contract protect'
 follow develop/ethereum 'receipt verify' '0x…' "$(awk '$1 == "transactionHash" { print $2 }' transfer.txt)"
 
 # Members require this amount, with this notice in seconds.

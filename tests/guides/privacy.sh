@@ -4,7 +4,7 @@
 # shellcheck source=reader.bash
 source "$(dirname "$0")/reader.bash"
 
-follow_in_background develop/confidential-contracts 'synod sandbox' --policy '--rpc-port 0 --policy' >sandbox.log
+follow_in_background develop/confidential-contracts 'synod sandbox' --participants '--rpc-port 0 --participants' >sandbox.log
 enter_sandbox
 declare gateway_port webhook_port token
 take_port gateway_port

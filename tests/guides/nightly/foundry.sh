@@ -46,7 +46,7 @@ contract Deploy {
 }
 SOLIDITY
 
-start_sandbox --nodes 1 --policy confidential
+start_sandbox --nodes 1
 script=(forge script Deploy.sol:Deploy --rpc-url "$SYNOD_RPC_URL")
 "${script[@]}" --broadcast --private-key "$(jq -r '.[0].private_key' net/accounts.json)"
 counter=$(jq -r '.receipts[0].contractAddress' broadcast/Deploy.sol/*/run-latest.json)

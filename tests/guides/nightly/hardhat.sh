@@ -19,7 +19,7 @@ it("sets the time", async () => {
   assert.equal(Number(block.timestamp), 4_000_000_000);
 });
 JS
-follow develop/unit-tests '--policy confidential' --dev '--dev --rpc-port 0' | tee hardhat.txt
+follow develop/unit-tests '--dev --exec' --dev '--dev --rpc-port 0' | tee hardhat.txt
 grep '1 passing' hardhat.txt
 follow develop/unit-tests '@foundry-rs/anvil' --dev '--dev --rpc-port 0' | tee hardhat.txt
 grep '1 passing' hardhat.txt

@@ -41,6 +41,6 @@ fails_with 'leak: mintedFor' npx hardhat run --network consortium scripts/deploy
 synod contract show "$TOKEN" | grep 'mintedFor(address holder): holder'
 mv rules.good rules.js
 
-# A forgotten policy must stop the script before it mints.
+# A transparent network must stop the script before it mints.
 rm -r ignition/deployments
-fails_with 'the policy is transparent' synod sandbox --rpc-port 0 --exec 'npx hardhat run --network consortium scripts/deploy.js'
+fails_with 'the policy is transparent' synod sandbox --policy transparent --rpc-port 0 --exec 'npx hardhat run --network consortium scripts/deploy.js'

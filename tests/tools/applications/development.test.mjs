@@ -1,4 +1,4 @@
-// The plugin on the chain of `synod sandbox --dev --policy confidential`.
+// The plugin on the chain of `synod sandbox --dev`.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { login, request } from "@synod/contracts";

@@ -85,7 +85,7 @@ test_python() {
     prepare
     run_examples python python py venv/bin/python
     timeout 300 venv/bin/python -B -m unittest discover --verbose --start-directory "$SYNOD_REPOSITORY/clients/python/tests"
-    timeout 300 synod sandbox --nodes 1 --policy confidential \
+    timeout 300 synod sandbox --nodes 1 \
         --exec "venv/bin/python -B -m unittest discover --verbose --start-directory '$SYNOD_REPOSITORY/clients/python/tests/confidential'"
 }
 

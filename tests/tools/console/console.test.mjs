@@ -13,7 +13,7 @@ const REGISTRY = "0x0000000000000000000000000000000000005052";
 
 test("a sandbox", async (t) => {
   writeFileSync("Notes.json", JSON.stringify(contracts.Notes));
-  const sandbox = await start(t, "sandbox", "--abi", "Notes.json");
+  const sandbox = await start(t, "sandbox", "--policy", "transparent", "--abi", "Notes.json");
   const page = await open(t, sandbox.console_url);
   await t.test("continues while its leader is dead", () => checkNow(page));
   await t.test("decides a proposal by clicks", () => checkVote(page));
@@ -145,7 +145,7 @@ async function checkAudit(t, sandbox) {
 }
 
 test("a confidential network", async (t) => {
-  const sandbox = await start(t, "sandbox", "--policy", "confidential");
+  const sandbox = await start(t, "sandbox");
   const gateway = (identity) => start(t, "gateway", "--console", "--api", "--nodes", sandbox.network_file, "--identity", `${sandbox.dir}/${identity}`);
   const organisations = [];
   for (const [place, identity] of ["participants/participant-1", "members/member-2"].entries()) {

@@ -1,4 +1,4 @@
-// What `sandbox --dev --policy confidential` does for the usual tools. It runs from the checkout, in the folder with the packages.
+// What `sandbox --dev` does for the usual tools. It runs from the checkout, in the folder with the packages.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";

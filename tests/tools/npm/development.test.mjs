@@ -1,4 +1,4 @@
-// What `sandbox --dev` does for Hardhat, and not for other clients.
+// What both chains of `sandbox --dev` do for Hardhat, and not for other clients.
 // Usage: SYNOD_RPC_URL=… node development.test.mjs
 import assert from "node:assert/strict";
 import { test } from "node:test";

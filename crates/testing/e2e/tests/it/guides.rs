@@ -38,6 +38,11 @@ fn the_first_block_format_migrates() {
 }
 
 #[test]
+fn developers_pay_in_private_as_the_readme_shows() {
+    follow("readme.sh", Some(synod_tools::npm()));
+}
+
+#[test]
 fn developers_use_ethereum_tools() {
     follow("ethereum.sh", Some(synod_tools::npm()));
 }
