@@ -134,6 +134,11 @@ impl Certificate {
         self.common_name.as_deref()
     }
 
+    /// The subject's whole name, DER.
+    pub fn subject_der(&self) -> Vec<u8> {
+        parse(&self.der).expect("`from_der` has parsed it").subject().as_raw().to_vec()
+    }
+
     /// The end of the certificate's validity.
     pub const fn valid_until(&self) -> Time {
         self.valid_until

@@ -21,6 +21,7 @@ use x509_parser::public_key::PublicKey;
 use self::leaf::describe;
 use self::usage::{
     basic_constraints, check_client_usage, check_is_code_signer, check_is_monitor, check_key, check_usage,
+    has_gateway_usage,
 };
 use crate::any_key::Algorithms;
 use crate::crl::revokes;
@@ -92,6 +93,16 @@ const MONITORING_DER: &[u8] = &[
     0x2a, 0x86, 0x48, 0x86, 0xf7, 0x14, 0x01, 0xbe, 0x40, 0x93, 0x7a, 0x83, 0xd5, 0x50, 0x81, 0xb1, 0x1d, 0x81, 0xd2,
     0x55, 0x81, 0x97, 0x01, 0x82, 0xcf, 0x78, 0x83, 0xb8, 0xa2, 0x4c, 0xdb, 0x83, 0x1c,
 ];
+
+/// Whether this leaf has the extended key usage [`GATEWAY`].
+pub fn is_gateway(leaf: &[u8]) -> bool {
+    parse(leaf).is_ok_and(|leaf| has_gateway_usage(&leaf))
+}
+
+/// The extended key usage of a leaf that acts for its actor, but signs no proposal or ballot. The leaf also has `clientAuth`. This is
+/// the second child of [`MONITORING`].
+pub const GATEWAY: [u64; 15] =
+    [1, 2, 840, 113_556, 1, 8_000, 2_554, 60_112, 22_685, 26_965, 19_329, 43_000, 7_213_388, 1_491_356, 2];
 
 /// The use of a leaf.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyIdMethod, Pub
 use x509_parser::extensions::ParsedExtension;
 
 use crate::certificate::Certificate;
-use crate::chain::{MONITORING, parse};
+use crate::chain::{GATEWAY, MONITORING, parse};
 use crate::der::{self, BIT_STRING, SEQUENCE};
 use crate::verify::VerifyingKey;
 use crate::x509::{Subject, Validity, leaf, serial};
@@ -18,6 +18,8 @@ use crate::x509::{Subject, Validity, leaf, serial};
 pub enum Usage {
     /// Authenticate and sign as the actor.
     Actor,
+    /// Like [`Self::Actor`], but sign no statement of governance.
+    Gateway,
     /// Read the metrics of nodes.
     Monitor,
     /// Sign statements about code.
@@ -100,6 +102,7 @@ impl NewLeaf<'_> {
         let mut params = leaf(self.name, self.validity);
         match self.usage {
             Usage::Actor => {}
+            Usage::Gateway => params.extended_key_usages.push(ExtendedKeyUsagePurpose::Other(GATEWAY.into())),
             Usage::Monitor => params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Other(MONITORING.into())],
             Usage::Platform => params.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning],
         }

@@ -6,6 +6,7 @@ use askama::Template;
 use http::StatusCode;
 use synod_client::governance::{Governance, GovernanceError, Signer, Which, check_proposal};
 use synod_client::{Identity, now};
+use synod_crypto::chain::is_gateway;
 use synod_describe::proposal::{OUTDATED, policy_in_words, progress, reason_in_words, status, what, with_names};
 use synod_describe::settings_diff;
 use synod_governance::document::Change;
@@ -275,13 +276,16 @@ pub(crate) struct Voter {
     identity: Identity,
 }
 
-/// All members of a sandbox. Elsewhere, the identity of the console, if it is a member.
+/// All members of a sandbox. Elsewhere, the identity of the console, if it may vote.
 pub(crate) fn voters(console: &Console, InForce { network, constitution, .. }: &InForce) -> Vec<Voter> {
     let identities = match &console.options.sandbox {
         Some(sandbox) => sandbox.members(),
         None => vec![console.client.identity()],
     };
     let voter = |identity: Identity| {
+        if is_gateway(identity.certificates().first()?) {
+            return None;
+        }
         let signer = Signer::under(*network, constitution.clone(), identity.certificates()).ok()?;
         signer.has_vote().then_some(Voter { signer, identity })
     };

@@ -1,6 +1,7 @@
 //! The state of a request during its execution, and the verification of its statement.
 
 use synod_attest::VendorRoots;
+use synod_crypto::chain::is_gateway;
 use synod_kv::{State, Tx};
 use synod_types::{ActorId, Digest, Seqno, Time};
 
@@ -8,6 +9,7 @@ use crate::entries::ActorEntry;
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::identity::{Authenticated, Caller, Scope, authenticate};
+use crate::protocol::Feature;
 use crate::refused::Refused;
 use crate::request::Statement;
 use crate::statement::{Body, StatementRefused, open};
@@ -65,6 +67,9 @@ pub(crate) fn opened<B: Body>(work: &Work<'_>, bytes: &[u8]) -> Result<(B, Actor
     let Authenticated { id: actor, entry, leaf, scope } = authenticate(work.tables(), &unsigned.chain, work.env.time)??;
     let signature = unsigned.algorithm.verify(&leaf.spki, &unsigned.to_be_signed(), &statement.signature);
     signature.map_err(|_| StatementRefused::Signature)?;
+    if unsigned.chain.first().is_some_and(|leaf| is_gateway(leaf)) && work.tables().has(Feature::GatewayLeaves)? {
+        return Err(Refused::SignerIsGateway);
+    }
     if scope == Scope::Renewal && !body.is_about_renewal(work.tables())? {
         return Err(Refused::CertificateExpired);
     }

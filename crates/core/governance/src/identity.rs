@@ -10,7 +10,7 @@
 //! [`Scope`]. This lets members recover if all their certificates expire at once.
 //!
 //! An actor can also issue leaves for *monitors*, which only read metrics. They do not authenticate as the actor: see
-//! [`identify_monitor`].
+//! [`identify_monitor`]. The leaf of a [gateway](chain::GATEWAY) does authenticate, but governance refuses its statements.
 
 use synod_crypto::chain::{self, ChainRefused, Leaf};
 use synod_crypto::{Algorithms, Certificate, sha256};

@@ -36,6 +36,9 @@ coded! {
         /// The statement was signed by another actor.
         #[error("the statement was signed by another actor")]
         SignerIsNotCaller => "submit only statements that you signed yourself",
+        /// The statement was signed with the leaf of a gateway.
+        #[error("the signer's certificate is that of a gateway, which can neither propose nor vote")]
+        SignerIsGateway => "sign with another leaf of your organisation, such as with --identity desk",
         /// The statement was signed for another network.
         #[error("the statement was signed for another network")]
         OtherNetwork => "sign a statement for this network",

@@ -48,6 +48,11 @@ pub(super) fn check_is_monitor(leaf: &X509Certificate<'_>) -> Result<(), ChainRe
     }
 }
 
+pub(super) fn has_gateway_usage(leaf: &X509Certificate<'_>) -> bool {
+    let Ok(Some(usage)) = leaf.extended_key_usage() else { return false };
+    usage.value.other.iter().any(|oid| oid.as_bytes().strip_prefix(MONITORING_DER) == Some(&[2]))
+}
+
 pub(crate) fn check_is_authority(actor: &X509Certificate<'_>) -> Result<(), ChainRefused> {
     let is_ca = basic_constraints(actor)?.is_some_and(|constraints| constraints.ca);
     let may_issue = key_usage(actor)?.is_none_or(|usage| usage.key_cert_sign());

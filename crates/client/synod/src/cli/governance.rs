@@ -403,6 +403,9 @@ pub struct IdentityNewArgs {
     /// Issue a certificate that can only read the metrics of nodes, such as for Prometheus.
     #[arg(long, requires = "leaf", conflicts_with = "ca")]
     pub monitor: bool,
+    /// Issue a certificate for a gateway: it acts for the organisation, but can neither propose nor vote.
+    #[arg(long, requires = "leaf", conflicts_with_all = ["ca", "monitor"])]
+    pub gateway: bool,
     /// Create a certificate authority, which issues leaves.
     #[arg(long)]
     pub ca: bool,

@@ -51,10 +51,17 @@ fn new(args: &IdentityNewArgs, json: bool) -> Result<(), Failure> {
     let key = if is_plain { ActorKey::generate_hybrid() } else { ActorKey::generate() };
     // Certificates without an issuer are registered with the network, so renewing one needs a vote.
     let days = args.days.unwrap_or(if authority.is_some() { LEAF_DAYS } else { VALID_DAYS });
+    let usage = if args.monitor {
+        Usage::Monitor
+    } else if args.gateway {
+        Usage::Gateway
+    } else {
+        Usage::Actor
+    };
     let leaf = NewLeaf {
         name: &args.name,
         key: device.as_ref().map_or(key.verifying_key(), |pair| &pair.public),
-        usage: if args.monitor { Usage::Monitor } else { Usage::Actor },
+        usage,
         validity: Validity::days(now(), days),
     };
     let write_both = |text: String| {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use synod_crypto::x509::{Validity, actor_certificate};
+use synod_crypto::ActorKey;
+use synod_crypto::issue::{NewLeaf, Scheme, Usage};
+use synod_crypto::x509::{Validity, actor_certificate, der_signature};
 use synod_governance::bounded::Blob;
 use synod_governance::entries::CertificateDer;
 use synod_governance::*;
@@ -61,6 +63,38 @@ fn each_wrong_vote_is_refused_by_its_code() {
     let nodes = vec![Action::RemoveMember(RemoveActor { id: c.id() })];
     assert_eq!(world.decide(&[&a, &b], nodes), Status::Accepted);
     assert_eq!(world.vote(&c, other, Choice::Accept), Err(Refused::NotAMember { id: c.id() }));
+}
+
+#[test]
+fn the_leaf_of_a_gateway_signs_no_statement() {
+    let [a, b] = ["Alpha", "Beta"].map(Org::new);
+    for (number, usage, expected) in [
+        (protocol::PROTOCOL_8, Usage::Gateway, Err(Refused::SignerIsGateway)),
+        (protocol::PROTOCOL_8, Usage::Actor, Ok(())),
+        (protocol::PROTOCOL_7, Usage::Gateway, Ok(())),
+    ] {
+        let mut constitution = constitution(&[&a, &b]);
+        constitution.protocol = Some(number);
+        let mut world = World::of(&constitution);
+        let add = |name| vec![Action::AddParticipant(Org::new(name).add())];
+        let id = world.propose(&a, add("Delta")).unwrap();
+        let ballot = signed_by_leaf(&b, usage, &world.ballot(&b, id, Choice::Accept));
+        let proposal = signed_by_leaf(&b, usage, &world.body(&b, add("Epsilon")));
+        for request in [Request::Vote(ballot), Request::Propose(proposal)] {
+            assert_eq!(world.request(&b, &request).map(|_| ()), expected, "{usage:?} under protocol {number}");
+        }
+    }
+}
+
+fn signed_by_leaf(org: &Org, usage: Usage, body: &impl statement::Body) -> Statement {
+    let key = ActorKey::from_seed(&[3; 32]);
+    let leaf = NewLeaf { name: "leaf", key: key.verifying_key(), usage, validity: Validity::days(START, 1) };
+    let sign = |message: &[u8]| Ok::<_, ()>(der_signature(&org.key.sign(message).0));
+    let leaf = leaf.issue(&org.certificate, Scheme::P256, sign).unwrap();
+    let chain = vec![leaf.der().to_vec(), org.certificate.der().to_vec()];
+    let unsigned = statement::prepare(body, NETWORK, START, chain).unwrap();
+    let signature = key.sign(&unsigned.to_be_signed());
+    Blob::new(unsigned.assemble(&signature.0)).unwrap()
 }
 
 #[test]

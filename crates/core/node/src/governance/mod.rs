@@ -176,6 +176,7 @@ pub fn refusal(refused: &Refused) -> Reply {
         | Refused::NotAMember { .. }
         | Refused::MayNotPropose { .. }
         | Refused::SignerIsNotCaller
+        | Refused::SignerIsGateway
         | Refused::NotTheProposer { .. } => 403,
         Refused::NoSuchProposal { .. } | Refused::NoSuchRule => 404,
         Refused::ProposalKnown { .. }

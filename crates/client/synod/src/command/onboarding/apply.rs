@@ -22,7 +22,7 @@ use synod_types::ActorId;
 
 use super::files::Application;
 use super::safe::{SHARE_KEY, Safe};
-use super::{DESK, NODE, OWN_APPLICATION, file_for};
+use super::{DESK, GATEWAY, NODE, OWN_APPLICATION, file_for};
 use crate::authority::Authority;
 use crate::cli::NetworkApplyArgs;
 use crate::command::identity::{LEAF_DAYS, VALID_DAYS};
@@ -90,15 +90,8 @@ fn create(args: &NetworkApplyArgs, release: Option<Vec<u8>>, dir: &Path, safe: &
         Some(own) => Authority::open(own)?,
         None => new_authority(dir, safe, &args.name, &share_key)?,
     };
-    let desk = ActorKey::generate();
-    let leaf = NewLeaf {
-        name: DESK,
-        key: desk.verifying_key(),
-        usage: Usage::Actor,
-        validity: Validity::days(now(), LEAF_DAYS),
-    };
-    let chain = authority.issue(&leaf)?;
-    write_identity(&dir.join(DESK), &desk, &chain)?;
+    let chain = issue_identity(dir, DESK, Usage::Actor, &authority)?;
+    issue_identity(dir, GATEWAY, Usage::Gateway, &authority)?;
 
     let organisation = AddActor { name, certificate: CertificateDer::of(&chain[1]), pins: Default::default() };
     let node = args.host.as_ref().map(|host| create_node(args, release, host, dir, &authority, chain[1].actor_id()));
@@ -153,14 +146,16 @@ fn new_authority(dir: &Path, safe: &Path, name: &str, share_key: &PublicKeyDer) 
     Authority::open(&safe.join("ca"))
 }
 
-fn write_identity(path: &Path, key: &ActorKey, chain: &[Certificate]) -> Result<(), Failure> {
-    let files = IdentityFiles::of(path);
+/// Writes the key and the chain of a new leaf into `dir`, and returns the chain.
+fn issue_identity(dir: &Path, name: &str, usage: Usage, authority: &Authority) -> Result<Vec<Certificate>, Failure> {
+    let key = ActorKey::generate();
+    let leaf = NewLeaf { name, key: key.verifying_key(), usage, validity: Validity::days(now(), LEAF_DAYS) };
+    let chain = authority.issue(&leaf)?;
+    let files = IdentityFiles::of(dir.join(name));
     write_new(&files.key, key.expose_pem().as_bytes(), Access::Secret)?;
-    Ok(write_new(
-        &files.certificate,
-        chain.iter().map(Certificate::to_pem).collect::<String>().as_bytes(),
-        Access::Public,
-    )?)
+    let text: String = chain.iter().map(Certificate::to_pem).collect();
+    write_new(&files.certificate, text.as_bytes(), Access::Public)?;
+    Ok(chain)
 }
 
 fn ip_of(host: &str) -> Option<IpAddr> {

@@ -31,7 +31,8 @@ use crate::failure::{Failure, Hint};
 /// ```text
 /// ca.crt                     the organisation's CA, unless it has its own
 /// safe/                      the keys that it moves off the machine
-/// desk.crt desk.key          its identity for commands and gateways
+/// desk.crt desk.key          its identity for commands
+/// gateway.crt gateway.key    its identity for gateways, which cannot vote
 /// platform.crt platform.key  the software platform
 /// node/                      its node, if it has one
 /// network.json service.crt   for clients
@@ -82,8 +83,11 @@ fn file_for(dir: &Path, name: &str, kind: &str) -> PathBuf {
     if dir == Path::new(".") { file.into() } else { dir.join(file) }
 }
 
-/// The identity for commands and gateways.
-const DESK: &str = "desk";
+/// The identity for commands.
+pub const DESK: &str = "desk";
+
+/// The identity for gateways.
+pub const GATEWAY: &str = "gateway";
 
 /// The copy of the application in the node's directory, or else in the organisation's. The other one is sent away.
 pub const OWN_APPLICATION: &str = "application.toml";
