@@ -148,8 +148,8 @@ fn run(mut command: Command, kits: &[AdapterKit], json: bool) -> Result<ExitCode
         Command::Bench(command) => return wait_for(command::bench::bench(command, json)),
 
         // A node has its own runtimes and threads.
-        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, vm_disk, .. })) => run_node(
-            &RunOptions { dir: NodeDir::new(dir), supervised, vm_disk, exit: signal_hook::low_level::exit },
+        Command::Node(NodeCommand::Run(NodeRunArgs { dir, supervised, in_sandbox, vm_disk, .. })) => run_node(
+            &RunOptions { dir: NodeDir::new(dir), supervised, in_sandbox, vm_disk, exit: signal_hook::low_level::exit },
             kits,
         ),
         Command::Node(NodeCommand::Init(args)) => command::init::init(&args, json)?,

@@ -11,7 +11,7 @@
 //! ```
 //! In a confidential VM or container, the untrusted host supplies these files, and the child shares the machine with the keys. So the child
 //! enters the worker's jail before the node sends it a file. A child that the file takes over can then only answer, and the node parses
-//! that answer like a plain file from the host. Without seccomp, the child runs as the worker does: with a warning, and without a jail.
+//! that answer like a plain file from the host. Without seccomp, the child runs with a warning, and without a jail.
 //!
 //! Only the node writes to the log. It kills a child that takes too long, and shortens and escapes the child's reason.
 

@@ -90,3 +90,7 @@ pub const THREADS: &str = "raise the process's limits on open files, threads and
 /// The hint if the worker does not start.
 pub const WORKER: &str =
     "raise the limits on open files, processes and memory; the node must be able to run /proc/self/exe";
+
+/// The hint for a worker that cannot enter its jail.
+pub const NO_JAIL: &str = "use a kernel with seccomp filters, and allow the node the system calls seccomp and landlock_*; \
+    outside a VM, unsafe_allow_unjailed_worker = true in node.toml accepts a worker that can read the node's keys";

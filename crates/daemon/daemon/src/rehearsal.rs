@@ -46,7 +46,7 @@ pub fn read_keys(dir: &NodeDir) -> Result<Keys, Failure> {
 /// # Errors
 /// If it does not start.
 pub fn start_worker() -> Result<Confinement, Failure> {
-    let worker = Loader::start(&Launcher::Process, &[], None);
+    let worker = Loader::start(&Launcher::Process { requires_jail: false }, &[], None);
     Ok(worker.map_err(|error| format!("the worker does not start: {error}")).hint(WORKER)?.confinement())
 }
 

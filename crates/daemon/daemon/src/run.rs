@@ -1,6 +1,6 @@
 //! Runs the host and the enclave of one node.
 
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
+use synod_attest::Tee;
 use synod_companion::CompanionKit;
 use synod_enclave::{Enclave, EnclaveError, HistoryFiles, Launcher, Setup, SnapshotSettings, StartingNode, Vouchers};
 use synod_governance::protocol::{self, Feature};
@@ -24,7 +25,7 @@ use crate::admission::{create_keys_at_start, replace_unreadable_key};
 use crate::agreed::Agreed;
 use crate::failure::{Failure, Hint, REFUSED, cannot_read, hint_for_system_error, unwritable};
 use crate::file::{Access, write};
-use crate::host_failure::{THREADS, WORKER, host_failure};
+use crate::host_failure::{NO_JAIL, THREADS, WORKER, host_failure};
 use crate::ledger_presence::Presence;
 use crate::node_dir::{ADOPTED_COLLATERAL, DISK, NEXT_SLOT_KEY_FILE, NodeDir, OPERATOR_KEY, SLOT_KEY_FILE};
 use crate::provision::{
@@ -41,6 +42,8 @@ pub struct RunOptions {
     pub dir: NodeDir,
     /// Whether the node stops when standard input closes, which happens when the supervisor exits.
     pub supervised: bool,
+    /// Whether the node belongs to a sandbox, which also runs where the kernel cannot jail the worker.
+    pub in_sandbox: bool,
     /// The disk of a virtual machine, whose directories are in memory. The node also stores there the files that it changes.
     pub vm_disk: Option<PathBuf>,
     /// Ends the process with a status, while its threads are still at work.
@@ -153,7 +156,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         peers: known,
         adapters: kits.to_vec(),
         companions: companions.to_vec(),
-        launcher: Launcher::Process,
+        launcher: Launcher::Process { requires_jail: requires_jail(options, &config, platform.kind()) },
         ledger,
         snapshots: host.snapshot_interval().map(|interval| SnapshotSettings {
             interval,
@@ -197,6 +200,9 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         }
         Err(error) if is_caused_by_deletion(&error) => return Err(Failure::new(error, NO_SNAPSHOT)),
         Err(EnclaveError::KeySealed { name, source }) => return Err(platform::refused(name, &source)),
+        Err(EnclaveError::Worker(error)) if error.kind() == ErrorKind::Unsupported => {
+            return Err(Failure::new(format!("the worker does not start: {error}"), NO_JAIL));
+        }
         Err(error @ EnclaveError::Worker(_)) => {
             return Err(Failure::new(error, WORKER));
         }
@@ -339,6 +345,14 @@ fn fetch_and_start_again(fetcher: Option<Fetcher>, is_asked_to_stop: &watch::Rec
 
 fn start_again_unless(is_asked_to_stop: &watch::Receiver<bool>) -> Result<(), Failure> {
     if *is_asked_to_stop.borrow() { Ok(()) } else { Err(start_again()) }
+}
+
+/// Whether the node must stop if it cannot jail its worker. The host of a VM or of a measured platform controls the node's settings and
+/// arguments, so they do not count there.
+fn requires_jail(options: &RunOptions, config: &NodeConfig, platform: Tee) -> bool {
+    let distrusts_host = options.vm_disk.is_some() || platform != Tee::Software;
+    let is_waived = options.in_sandbox || config.unsafe_allow_unjailed_worker;
+    distrusts_host || !is_waived
 }
 
 fn has_peers(config: &NodeConfig) -> bool {
@@ -500,3 +514,30 @@ const COMPARE: &str = "synod ledger verify checks the ledger; a node cannot star
 
 const NO_SNAPSHOT: &str = "after a deletion, a node can only start from a snapshot, and the log says why none is usable; \
                            list a running node under [peers], from which it copies one";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_host_of_a_vm_can_waive_the_jail() {
+        let default = NodeConfig::new(synod_types::Digest::default(), "a:1", "b:2", "ledger");
+        let waived = NodeConfig { unsafe_allow_unjailed_worker: true, ..default.clone() };
+        for (config, in_sandbox, vm_disk, platform, expected) in [
+            (&default, false, None, Tee::Software, true),
+            (&default, true, None, Tee::Software, false),
+            (&waived, false, None, Tee::Software, false),
+            (&waived, true, Some("disk"), Tee::Software, true),
+            (&waived, true, None, Tee::AzureContainers, true),
+        ] {
+            let options = RunOptions {
+                dir: NodeDir::new(PathBuf::from("node")),
+                supervised: false,
+                in_sandbox,
+                vm_disk: vm_disk.map(PathBuf::from),
+                exit: std::process::exit,
+            };
+            assert_eq!(requires_jail(&options, config, platform), expected, "{vm_disk:?} on {platform}");
+        }
+    }
+}

@@ -42,6 +42,10 @@ pub struct NodeConfig {
     /// acknowledged transactions and cannot rejoin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unsafe_no_fsync: bool,
+    /// Start even if the kernel cannot jail the worker, which can then read the node's files. The node still tries the jail first.
+    /// A node in a VM or on a measured platform ignores this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unsafe_allow_unjailed_worker: bool,
     /// Accepted for files of earlier versions. The node syncs its disk with any value.
     #[serde(default, skip_serializing)]
     pub durability: Option<String>,
@@ -180,6 +184,7 @@ impl NodeConfig {
             peer_address: peer_address.to_owned(),
             directory: directory.into(),
             unsafe_no_fsync: false,
+            unsafe_allow_unjailed_worker: false,
             durability: None,
             disk_reserve_mib: None,
             memory_reserve_mib: None,

@@ -180,6 +180,9 @@ pub struct NodeRunArgs {
     /// Stop when standard input closes, which happens when the supervisor exits.
     #[arg(long)]
     pub supervised: bool,
+    /// The node belongs to a sandbox.
+    #[arg(long, hide = true, requires = "supervised")]
+    pub in_sandbox: bool,
     /// Also store files that the node changes on this disk of a virtual machine, whose directories are in memory.
     #[arg(long, value_name = "FILE", hide = true)]
     pub vm_disk: Option<PathBuf>,

@@ -199,7 +199,7 @@ fn error_in(line: &str) -> Option<String> {
 fn spawn(node: &LocalNode) -> io::Result<Child> {
     let log = OpenOptions::new().create(true).append(true).open(node.log())?;
     Command::new(std::env::current_exe()?)
-        .args(["node", "run", "--supervised", "--dir"])
+        .args(["node", "run", "--supervised", "--in-sandbox", "--dir"])
         .arg(node.path())
         .args(["--log-format", synod_daemon::log::format().name()])
         .stdin(Stdio::piped())

@@ -3,7 +3,7 @@
 //! A seccomp filter allows only the system calls for memory, threads, clocks and the given pipes. That alone is a complete jail. A Landlock
 //! domain without any rule is the second line: it denies files, TCP, signals and ptrace, as far as the kernel knows these rights.
 //!
-//! Both need Linux. Elsewhere, the worker is not jailed, and the node's log says so.
+//! Both need Linux. Elsewhere, only a sandbox or a node with `unsafe_allow_unjailed_worker` starts.
 
 #[cfg(target_os = "linux")]
 mod linux;

@@ -23,7 +23,10 @@ use crate::protocol::blocks::Hello;
 pub enum Launcher {
     /// In a jailed process of this program, whose `main` must check [`crate::is_worker_process`]. The kernel kills the worker when the
     /// thread that has launched it ends.
-    Process,
+    Process {
+        /// Whether a launch fails with [`io::ErrorKind::Unsupported`] if the kernel refuses the jail. The worker tries it either way.
+        requires_jail: bool,
+    },
     /// In threads of this process, with these adapters and the built-in companions. Nothing confines them, and they end only
     /// when their pipes close.
     #[cfg(any(test, feature = "testing"))]
@@ -53,6 +56,10 @@ impl Launcher {
             let mut pipes = Pipes::from(own);
             let confinement = if process.child.is_some() { confinement } else { Confinement::default() };
             match pipes.blocks.ask(&Hello { adapters: adapters.to_vec(), confinement }) {
+                // The worker has seen no data yet, so its report is true.
+                Ok(Confinement { seccomp: false, .. }) if matches!(self, Self::Process { requires_jail: true }) => {
+                    return Err(io::Error::new(io::ErrorKind::Unsupported, "the kernel refuses to jail it"));
+                }
                 Ok(entered) => {
                     process.confinement = entered;
                     return Ok((process, pipes));
@@ -72,7 +79,7 @@ impl Launcher {
     fn spawn(&self, descriptors: Descriptors) -> io::Result<Process> {
         let mut process = Process::default();
         match self {
-            Self::Process => {
+            Self::Process { .. } => {
                 let (own, theirs) = UnixStream::pair()?;
                 descriptors.send(own)?;
                 let (output, log) = worker_log::start()?;
@@ -168,7 +175,8 @@ mod tests {
     /// The program of these tests is no worker, and says that it does not know the argument.
     #[test]
     fn a_failed_launch_quotes_the_worker() {
-        let Err(error) = Launcher::Process.launch(&[]) else { panic!("a worker has started") };
+        let launcher = Launcher::Process { requires_jail: true };
+        let Err(error) = launcher.launch(&[]) else { panic!("a worker has started") };
         assert!(error.to_string().contains(WORKER_ARGUMENT.trim_start_matches('-')), "{error}");
     }
 }

@@ -56,7 +56,7 @@ fn a_node_says_if_it_cannot_jail_its_worker() {
     let calls = [libc::SYS_landlock_create_ruleset, libc::SYS_seccomp];
     for action in [SeccompAction::Errno(libc::ENOSYS.cast_unsigned()), SeccompAction::KillProcess] {
         for (denied, is_jailed) in [(&calls[..], false), (&calls[..1], true)] {
-            let sandbox = start_under_filter(denied, action.clone());
+            let sandbox = under_filter(denied, action.clone(), || Sandbox::with_arguments(&["--nodes=1"]));
             sandbox.put(1, "the node serves");
             let (log, mut client) = (sandbox.nodes[0].log(), sandbox.client(0));
             let said = ["the worker is jailed", "the worker is not jailed"].map(|line| log.contains(line));
@@ -66,6 +66,30 @@ fn a_node_says_if_it_cannot_jail_its_worker() {
             assert_eq!(metric(&mut client, "synod_worker_jailed"), u64::from(is_jailed));
         }
     }
+}
+
+#[test]
+fn a_node_needs_its_jail_outside_a_sandbox() {
+    let stopped = Sandbox::with_arguments(&["--nodes=1"]).stop();
+    let dir = &stopped.nodes[0].dir;
+    let start_without_seccomp = || {
+        let no_such_call = SeccompAction::Errno(libc::ENOSYS.cast_unsigned());
+        under_filter(&[libc::SYS_seccomp], no_such_call, || RunningNode::start(dir))
+    };
+    let mut refused = start_without_seccomp();
+    wait_until("the node ends", || refused.has_ended().then_some(()));
+    let said = refused.said();
+    assert!(said.contains("unsafe_allow_unjailed_worker") && !said.contains("the node is running"), "{said}");
+
+    let settings = fs::read_to_string(dir.join("node.toml")).unwrap();
+    fs::write(dir.join("node.toml"), format!("unsafe_allow_unjailed_worker = true\n{settings}")).unwrap();
+    let log_of = |mut node: RunningNode| {
+        wait_until("the node runs", || node.said().find("the node is running"));
+        node.stop();
+        node.said()
+    };
+    assert!(log_of(start_without_seccomp()).contains("the worker is not jailed"));
+    assert!(log_of(RunningNode::start(dir)).contains("the worker is jailed"), "the key switches no jail off");
 }
 
 #[test]
@@ -122,14 +146,15 @@ fn the_decryptor_ends_with_its_node() {
 }
 
 /// A filter applies to one thread and its children, so other tests do not get it.
-fn start_under_filter(calls: &[libc::c_long], action: SeccompAction) -> Sandbox {
+fn under_filter<T: Send>(calls: &[libc::c_long], action: SeccompAction, start: impl FnOnce() -> T + Send) -> T {
     let rules = calls.iter().map(|call| (*call, Vec::new())).collect();
     let filter = SeccompFilter::new(rules, SeccompAction::Allow, action, std::env::consts::ARCH.try_into().unwrap());
     let filter = BpfProgram::try_from(filter.unwrap()).unwrap();
-    let program = synod_e2e::synod();
-    let start = move || {
+    // Finding the program may start other processes, which must not get the filter.
+    synod_e2e::synod();
+    let filtered = move || {
         seccompiler::apply_filter(&filter).expect("the kernel has seccomp filters");
-        Sandbox::of_program(program, &["--nodes=1"])
+        start()
     };
-    thread::spawn(start).join().unwrap()
+    thread::scope(|scope| scope.spawn(filtered).join().unwrap())
 }
