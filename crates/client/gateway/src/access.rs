@@ -5,6 +5,7 @@
 //!   address, `localhost`, or a name from `--allow-host`.
 //! - **Other programs and users of the machine** are kept out by a token in the first segment of the URL's path, because
 //!   wallets accept a URL, but no headers.
+//! - **Wallets and applications** have that token, so it does not include the right to change access rules.
 
 use std::net::IpAddr;
 
@@ -18,8 +19,11 @@ pub struct Access {
     pub origins: Origins,
     /// Allowed host names in addition to `localhost` and IP addresses.
     pub hosts: Vec<String>,
-    /// The required first segment of each path.
+    /// The required first segment of each path. Without it and without [`Users`](crate::Users), every client has all rights: that is
+    /// for sandboxes.
     pub token: Option<Token>,
+    /// Whether the token has the right `manage`, to change and check access rules. With users, their rules decide instead.
+    pub may_manage: bool,
 }
 
 /// The web pages that may use the gateway. Other programs send no origin.
@@ -53,7 +57,7 @@ impl Access {
         let origin = self.origins.allowed(headers)?;
         let path = match &self.token {
             None => path,
-            Some(token) => token.strip(path).ok_or("the URL lacks the gateway's token: see its --token-file\n")?,
+            Some(token) => token.strip(path).ok_or(NO_TOKEN)?,
         };
         Ok((origin, path))
     }
@@ -193,6 +197,9 @@ pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then_some(token.trim_start())
 }
+
+const NO_TOKEN: Denied = "the URL lacks the gateway's token\n\
+    hint: append /TOKEN to the host and port; at its start, the gateway names the file that has the token\n";
 
 #[cfg(test)]
 mod tests {

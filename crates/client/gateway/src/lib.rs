@@ -19,11 +19,12 @@
 //!
 //! ```no_run
 //! use synod_client::Network;
-//! use synod_gateway::{Access, Gateway};
+//! use synod_gateway::{Access, Gateway, Token};
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let network = Network::load("sandbox/network.json")?;
-//! let gateway = Gateway::bind("127.0.0.1:8545".parse()?, network, Access::default()).await?;
+//! let access = Access { token: Some(Token::generate()), ..Access::default() };
+//! let gateway = Gateway::bind("127.0.0.1:8545".parse()?, network, access).await?;
 //! println!("Ethereum JSON-RPC at {}", gateway.url());
 //! gateway.serve().await;
 //! # Ok(())
@@ -48,11 +49,14 @@ mod front;
 mod idle;
 mod listener;
 mod losses;
+#[cfg(unix)]
+mod private_socket;
 mod probes;
 mod quota;
 mod relay;
 mod reload;
 mod request;
+mod rights;
 mod sawtooth;
 mod server;
 #[cfg(test)]
@@ -88,6 +92,8 @@ use ethereum::pool::Pool;
 use ethereum::{subscriptions, tessera, websocket};
 use listener::Listener;
 pub use log::log_with;
+#[cfg(unix)]
+pub use private_socket::PrivateSocket;
 pub use tls::ServerCertificate;
 pub use users::Users;
 
@@ -101,7 +107,7 @@ pub enum Protocol {
     /// Sawtooth's REST API.
     Sawtooth,
     /// Sawtooth's component endpoint, for transaction processors and subscribers of events. It speaks ZeroMQ, without
-    /// TLS and without access control.
+    /// TLS and without access control, so prefer `Gateway::with_sawtooth_socket`.
     SawtoothComponent,
     /// Corda 5's uniqueness service.
     Corda,
@@ -130,6 +136,8 @@ impl Port {
 pub struct Gateway {
     /// The first one speaks Ethereum's JSON-RPC.
     ports: Vec<(Protocol, Port)>,
+    #[cfg(unix)]
+    sawtooth_socket: Option<PrivateSocket>,
     state: GatewayState,
     certificate: Option<Arc<ServerCertificate>>,
     requires_hybrid_tls: bool,
@@ -160,6 +168,8 @@ impl Gateway {
         let ports = vec![(Protocol::Ethereum, port)];
         Ok(Self {
             ports,
+            #[cfg(unix)]
+            sawtooth_socket: None,
             state,
             certificate: None,
             requires_hybrid_tls: false,
@@ -175,6 +185,13 @@ impl Gateway {
     pub fn with_port(mut self, protocol: Protocol, port: Port) -> Self {
         self.ports.push((protocol, port));
         self
+    }
+
+    /// Serves [`Protocol::SawtoothComponent`] to the programs of the gateway's own user.
+    #[cfg(unix)]
+    #[must_use]
+    pub fn with_sawtooth_socket(self, socket: PrivateSocket) -> Self {
+        Self { sawtooth_socket: Some(socket), ..self }
     }
 
     /// Serves only these users, if given.
@@ -268,6 +285,10 @@ impl Gateway {
     }
 
     fn origin(&self, wanted: Protocol) -> Option<String> {
+        #[cfg(unix)]
+        if let (Protocol::SawtoothComponent, Some(socket)) = (wanted, &self.sawtooth_socket) {
+            return Some(format!("ipc://{}", socket.path.display()));
+        }
         let (_, port) = self.ports.iter().find(|(spoken, _)| *spoken == wanted)?;
         let scheme = match (wanted, &self.certificate) {
             (Protocol::SawtoothComponent, _) => "tcp",
@@ -291,6 +312,10 @@ impl Gateway {
         servers.spawn(sawtooth::run(Arc::clone(&state.sawtooth)));
         if let Some(bitcoind) = self.bitcoind {
             servers.spawn(relay::run(state.client.clone(), bitcoind));
+        }
+        #[cfg(unix)]
+        if let Some(socket) = self.sawtooth_socket {
+            servers.spawn(sawtooth::serve(socket, Arc::clone(&state.sawtooth), state.access_log.clone()));
         }
         for (protocol, Port { listener, .. }) in self.ports {
             match protocol {

@@ -4,12 +4,14 @@
 //! *active* while the gateway works for it. A new connection takes the place of an idle one, and some places are never active. So neither
 //! careless clients nor silent nodes can keep a probe out.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
@@ -19,9 +21,27 @@ use crate::idle::{Idle, IdleConnections};
 use crate::lock;
 use crate::log::Warnings;
 
+/// A source of connections.
+pub(crate) trait Accept: Sync {
+    type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
+
+    /// The next connection, and the address of its client.
+    fn next_client(&self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
+}
+
+impl Accept for TcpListener {
+    type Stream = TcpStream;
+
+    async fn next_client(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        let (stream, client) = self.accept().await?;
+        configure(&stream);
+        Ok((stream, client))
+    }
+}
+
 /// An open port.
-pub(crate) struct Listener {
-    socket: TcpListener,
+pub(crate) struct Listener<S = TcpListener> {
+    socket: S,
     places: Arc<Semaphore>,
     shared: Arc<Shared>,
     warnings: Warnings,
@@ -53,8 +73,8 @@ struct State {
 /// The port has as many active connections as it may.
 pub(crate) struct Overloaded;
 
-impl Listener {
-    pub(crate) fn new(socket: TcpListener, capacity: Capacity) -> Self {
+impl<S: Accept> Listener<S> {
+    pub(crate) fn new(socket: S, capacity: Capacity) -> Self {
         let shared = Shared {
             idle: IdleConnections::new(capacity.active),
             active: Arc::new(Semaphore::new(capacity.active)),
@@ -65,9 +85,9 @@ impl Listener {
     }
 
     /// The next connection, which is idle.
-    pub(crate) async fn accept(&self) -> (TcpStream, Place) {
+    pub(crate) async fn accept(&self) -> (S::Stream, Place) {
         let (stream, client) = loop {
-            match self.socket.accept().await {
+            match self.socket.next_client().await {
                 Ok(accepted) => break accepted,
                 Err(error) => {
                     self.warnings.warn("cannot accept a connection", &error);
@@ -77,7 +97,6 @@ impl Listener {
                 }
             }
         };
-        configure(&stream);
         let permit = self.make_room().await;
         let shared = Arc::clone(&self.shared);
         let place = Place { client, shared, close: Arc::default(), state: Mutex::default(), _permit: permit };

@@ -206,4 +206,10 @@ mod tests {
         }
         assert!(ROUTES.iter().all(|route| serves(route.path)));
     }
+
+    #[test]
+    fn each_signing_operation_needs_the_right_to_vote() {
+        let signing = ROUTES.iter().filter(|route| route.part == Some(ApiPart::Signing));
+        assert_eq!(Vec::from_iter(signing.map(Route::rule_name)), crate::rights::VOTING);
+    }
 }

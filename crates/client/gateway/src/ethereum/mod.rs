@@ -28,12 +28,12 @@ use hyper::StatusCode;
 use self::filters::Upstream;
 use self::forward::ForwardedResponse;
 use self::refusals::too_large;
-use crate::GatewayState;
 use crate::access_log::{Asked, Reason, Visit};
 use crate::answer::{Answer, json, with_txid};
 use crate::users::{Refused, User};
+use crate::{GatewayState, rights};
 
-/// Answers a JSON-RPC body, if the user's rules allow it.
+/// Answers a JSON-RPC body, if the user's rules or the token's rights allow it.
 pub(crate) async fn json_rpc(
     user: Option<&User>,
     endpoint: &str,
@@ -49,6 +49,7 @@ pub(crate) async fn json_rpc(
     } else {
         examine(user, endpoint, &body, is_logged)
     };
+    let decision = if user.is_some() { decision } else { rights::check_token(&state.access, &body) };
     if decision.is_ok()
         && let Some(refusal) = principals::refusal(state, upstream.user, &body).await
     {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -26,12 +26,12 @@ use crate::listener::Place;
 /// gateway wait meanwhile.
 const PROCESS_TIME_MAX: Duration = Duration::from_secs(10);
 
-struct Connection<'p> {
+struct Connection<'p, S> {
     place: &'p Place,
     access_log: Option<&'p AccessLog>,
     /// Whether it has registered or subscribed. It then keeps its place, because processors and subscribers are often silent for long.
     is_active: bool,
-    socket: Socket<TcpStream>,
+    socket: Socket<S>,
     sawtooth: Arc<Sawtooth>,
     /// The sender in this connection's registrations.
     jobs: mpsc::Sender<Job>,
@@ -42,7 +42,7 @@ struct Connection<'p> {
 }
 
 pub(super) async fn serve(
-    stream: TcpStream,
+    stream: impl AsyncRead + AsyncWrite + Unpin,
     place: Place,
     sawtooth: Arc<Sawtooth>,
     access_log: Option<Arc<AccessLog>>,
@@ -79,7 +79,7 @@ pub(super) async fn serve(
     }
 }
 
-impl Connection<'_> {
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> io::Result<()> {
         loop {
             let (is_idle, poll_at) = (self.job.is_none(), self.subscription.as_ref().map(Subscription::poll_at));

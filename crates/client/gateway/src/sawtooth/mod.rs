@@ -23,7 +23,6 @@ mod zmtp;
 use std::sync::Arc;
 
 use synod_client::Client;
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 pub(crate) use self::executor::run;
@@ -32,7 +31,7 @@ use self::processors::Processors;
 use self::queue::Queue;
 use crate::access_log::AccessLog;
 use crate::capacity::Capacity;
-use crate::listener::Listener;
+use crate::listener::{Accept, Listener};
 use crate::log::Warnings;
 
 /// What the two ports share.
@@ -61,7 +60,7 @@ impl Sawtooth {
 }
 
 /// Serves processors and subscribers, until the task is dropped.
-pub(crate) async fn serve(listener: TcpListener, sawtooth: Arc<Sawtooth>, access_log: Option<Arc<AccessLog>>) {
+pub(crate) async fn serve(listener: impl Accept, sawtooth: Arc<Sawtooth>, access_log: Option<Arc<AccessLog>>) {
     let listener = Listener::new(listener, Capacity { active: CONNECTIONS_MAX, spare: UNREGISTERED_MAX });
     let mut connections = JoinSet::new();
     loop {

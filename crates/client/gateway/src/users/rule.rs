@@ -9,10 +9,11 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use synod_describe::pasted_keys::PUBLISHED_IDS;
 use synod_evm::Sender;
-use synod_evm::jsonrpc::{Body, CHECK_RULES, Request, SET_MANAGER, SET_RULES};
+use synod_evm::jsonrpc::{Body, Request};
 use synod_types::limits::REQUEST_CALLS_MAX;
 
 use super::Refused;
+use crate::rights::{MANAGING, VOTING};
 
 /// What the users with certain claims may do.
 #[derive(Clone, Deserialize)]
@@ -123,7 +124,12 @@ impl User {
 
     /// Checks that the user may call `method`, for some account.
     pub(crate) fn check_method(&self, method: &str) -> Result<(), Refused> {
-        self.rules_for(method, false).map(drop)
+        let rules = self.rules_for(method, false)?;
+        let is_named = rules.iter().flat_map(|rule| &rule.methods).any(|name| name == method);
+        if VOTING.contains(&method) && !is_named {
+            return Err(Refused::Forbidden(format!("{method} needs a rule that names it without *{}", self.hint)));
+        }
+        Ok(())
     }
 
     /// Checks all requests in a JSON-RPC body for `endpoint`.
@@ -143,9 +149,7 @@ impl User {
             return Ok(());
         }
         let rules = self.rules_for(method, is_audit)?;
-        // A manager can disclose and freeze all holdings of a token, so a wildcard among the methods must not suffice.
-        // A check uses the manager's right to the token's storage.
-        if [SET_RULES, SET_MANAGER, CHECK_RULES].contains(&method) && !rules.iter().any(|rule| rule.manage) {
+        if MANAGING.contains(&method) && !rules.iter().any(|rule| rule.manage) {
             return Err(Refused::Forbidden(format!("{method} needs a rule with manage = true{}", self.hint)));
         }
         let allows = |accounts| rules.iter().any(|rule| rule.accounts.contains(&accounts));
@@ -316,6 +320,24 @@ mod tests {
         }
         for method in ["access_getRules", "access_prepareRules"] {
             assert!(check(&trader, method).is_ok(), "{method}");
+        }
+    }
+
+    #[test]
+    fn no_wildcard_allows_a_vote() {
+        let rules = r#"
+            issuer = ""
+            audience = ""
+            rule = [{ claims = {}, methods = ["*"] }, { claims = { groups = "board" }, methods = ["api_vote"] }]"#;
+        let settings: Settings = toml::from_str(rules).unwrap();
+        for (group, method, expected) in [
+            ("staff", "api_put_message", true),
+            ("staff", "api_vote", false),
+            ("board", "api_vote", true),
+            ("board", "api_propose", false),
+        ] {
+            let user = User::new(&settings.rules, &json!({"groups": group})).unwrap();
+            assert_eq!(user.check_method(method).is_ok(), expected, "{group}: {method}");
         }
     }
 

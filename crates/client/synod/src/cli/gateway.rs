@@ -24,10 +24,11 @@ pub struct GatewayArgs {
     /// Also serve Sawtooth's REST API on this port, usually 8008; 0 selects a free one.
     #[arg(long, value_name = "PORT")]
     pub sawtooth_port: Option<u16>,
-    /// Where Sawtooth's transaction processors and event subscribers connect. They do not authenticate: every program that can
-    /// connect can read all Sawtooth data, and decide what transactions write.
-    #[arg(long, default_value = "127.0.0.1:4004", value_name = "ADDRESS:PORT", requires = "sawtooth_port", value_parser = endpoint)]
-    pub sawtooth_component: SocketAddr,
+    /// Where Sawtooth's transaction processors and event subscribers connect: ipc://PATH, a socket that only this user can open, or
+    /// tcp://ADDRESS:PORT. They do not authenticate: every program that can connect can read all Sawtooth data, and decide what
+    /// transactions write [default: the socket sawtooth.sock beside the network file].
+    #[arg(long, value_name = "ENDPOINT", requires = "sawtooth_port", value_parser = endpoint)]
+    pub sawtooth_component: Option<Endpoint>,
     /// Also serve Corda 5's uniqueness service on this port; 0 selects a free one.
     #[arg(long, value_name = "PORT")]
     pub corda_port: Option<u16>,
@@ -37,9 +38,12 @@ pub struct GatewayArgs {
     /// The file .cookie of that bitcoind, or another file with USER:PASSWORD.
     #[arg(long, value_name = "FILE", requires = "bitcoind")]
     pub bitcoind_cookie: Option<PathBuf>,
-    /// The address to listen on. Addresses other than loopback need --token-file or --users.
+    /// The address to listen on. Addresses other than loopback need --tls or --behind-proxy.
     #[arg(long, default_value = "127.0.0.1", value_name = "ADDRESS")]
     pub listen: IpAddr,
+    /// Serve plain HTTP beyond loopback, because a proxy ends TLS, and only that proxy can reach the gateway.
+    #[arg(long, env = "SYNOD_BEHIND_PROXY")]
+    pub behind_proxy: bool,
     /// Allow web pages of this origin, such as https://wallet.example; * allows all. Default: none, because any page
     /// open in a browser could otherwise read this participant's data.
     #[arg(long, value_name = "ORIGIN")]
@@ -48,15 +52,19 @@ pub struct GatewayArgs {
     /// localhost and IP addresses.
     #[arg(long, value_name = "NAME")]
     pub allow_host: Vec<String>,
-    /// Require the token in this file in the URL, as in http://127.0.0.1:8545/TOKEN. Creates the file if it does not
-    /// exist. Without a token, every user and program on this machine can act with this identity.
+    /// Keep the token in this file, which the gateway creates if it does not exist. Clients put the token into the URL, as in
+    /// http://127.0.0.1:8545/TOKEN. The gateway prints it only to a terminal, or with --json [default: a file beside the network
+    /// file, one for each identity and set of rights; none with --users].
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
+    /// Give the token the right to change and check the access rules of the organisation's contracts, as a deployment script needs.
+    #[arg(long, conflicts_with = "users")]
+    pub manage: bool,
     /// Serve only users with an access token from an OpenID provider. The file maps their claims to methods and accounts:
     ///
     /// issuer = URL, audience = NAME, and for each [[rule]]: claims = {NAME = VALUE}, methods = ["eth_*"], and optionally
-    /// accounts = [ADDRESS or "*"], accounts_claim = NAME, audit = true. Changes apply without a restart. The gateway
-    /// reaches the provider through the proxy in HTTPS_PROXY, unless NO_PROXY lists it.
+    /// accounts = [ADDRESS or "*"], accounts_claim = NAME, audit = true, manage = true. Changes apply without a restart. The
+    /// gateway reaches the provider through the proxy in HTTPS_PROXY, unless NO_PROXY lists it.
     #[arg(long, value_name = "FILE")]
     pub users: Option<PathBuf>,
     /// Append a line of JSON to this file for each request: the client, the user, the methods, and whether they were allowed. It holds
@@ -71,15 +79,14 @@ pub struct GatewayArgs {
     #[arg(long, requires = "tls")]
     pub require_hybrid_tls: bool,
     /// Enable parts of the JSON API that /openapi.json describes; without a list, all but signing, bitcoin and feed. Everyone who may use the gateway
-    /// can use them as this identity. With signing, they can also propose and vote with its key.
+    /// can use them as this identity. With signing, they can also propose and vote with its key, which needs --identity desk.
     #[arg(long, value_name = "PARTS", value_delimiter = ',', num_args = 0..=1, value_parser = api_parts())]
     pub api: Option<Vec<ApiPart>>,
-    /// Also serve the web console, and print its URL. The URL contains a token of its own, which is new at each start. Everyone
-    /// who has it can read what this identity may read, and vote if it is a member.
+    /// Also serve the web console, and print its URL. The URL contains a token of its own. Everyone who has it can read what
+    /// this identity may read, and vote if its key can.
     #[arg(long)]
     pub console: bool,
-    /// Keep the console's token in this file, so that its URL stays the same. Creates the file if it does not exist. Required
-    /// with --access-log - or --log-format json, because the gateway then prints no token.
+    /// Keep the console's token in this file, which the gateway creates if it does not exist [default: a file beside the network file].
     #[arg(long, value_name = "FILE", requires = "console")]
     pub console_token_file: Option<PathBuf>,
     #[command(flatten)]
@@ -96,9 +103,20 @@ fn api_parts() -> impl TypedValueParser<Value = ApiPart> {
     PossibleValuesParser::new(ApiPart::ALL.iter().map(|part| part.name())).try_map(named)
 }
 
-/// Sawtooth's programs write `tcp://` before the address.
-fn endpoint(text: &str) -> Result<SocketAddr, AddrParseError> {
-    text.strip_prefix("tcp://").unwrap_or(text).parse()
+/// Where a gateway listens for ZeroMQ.
+#[derive(Clone, Debug)]
+pub enum Endpoint {
+    /// A Unix socket.
+    Socket(PathBuf),
+    /// A TCP port.
+    Port(SocketAddr),
+}
+
+fn endpoint(text: &str) -> Result<Endpoint, AddrParseError> {
+    match text.strip_prefix("ipc://") {
+        Some(path) => Ok(Endpoint::Socket(path.into())),
+        None => text.strip_prefix("tcp://").unwrap_or(text).parse().map(Endpoint::Port),
+    }
 }
 
 /// The interfaces of contracts for a console.

@@ -1,20 +1,25 @@
 //! `synod gateway`.
 
-use std::io::ErrorKind;
+mod identity;
+mod tokens;
+
+use std::io::{self, IsTerminal as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use serde_json::json;
+use synod_client::{Identity, NETWORK_FILE};
 use synod_console::{Abis, Options};
-use synod_daemon::file;
+use synod_crypto::chain::is_gateway;
 use synod_daemon::log::{self, LogFormat};
-use synod_files::{FileError, LARGE_FILE_BYTES_MAX, SMALL_FILE_BYTES_MAX};
+use synod_files::LARGE_FILE_BYTES_MAX;
 use synod_gateway::{
-    Access, AccessLog, ApiPart, Bitcoind, Gateway, GatewayError, Origins, Port, Protocol, ServerCertificate, Token,
-    Users,
+    Access, AccessLog, ApiPart, Bitcoind, Gateway, GatewayError, Origins, Port, PrivateSocket, Protocol,
+    ServerCertificate, Users,
 };
 
-use crate::cli::{AbiArgs, GatewayArgs};
+use self::tokens::{TokenFile, default_name};
+use crate::cli::{AbiArgs, Endpoint, GatewayArgs};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -22,38 +27,37 @@ use crate::output;
 ///
 /// # Errors
 /// If the port is in use or the network file is unusable.
-pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
+pub async fn gateway(mut args: GatewayArgs, json: bool) -> Result<(), Failure> {
     log::redact_panics();
     let origin = |text: &str| Origins::parse(text).map_err(|why| never_matches("--allow-origin", text, why));
     let origins = args.allow_origin.as_deref().map(origin).transpose()?.unwrap_or_default();
     let host = |text: &String| Access::parse_host(text).map_err(|why| never_matches("--allow-host", text, why));
     let hosts = args.allow_host.iter().map(host).collect::<Result<_, _>>()?;
-    let rpc_token = args.token_file.as_deref().map(load_token).transpose()?;
-    if rpc_token.is_none() && args.users.is_none() && !args.listen.is_loopback() {
-        let message =
-            format!("on {}, everyone with network access to this machine could act with this identity", args.listen);
+    if !args.listen.to_canonical().is_loopback() && args.tls.is_none() && !args.behind_proxy {
         return Err(Failure::new(
-            message,
-            "add --token-file FILE for a secret token in the URL, or --users FILE for logins",
+            format!("on {}, tokens and data would cross the network unencrypted", args.listen),
+            "add --tls PATH, or --behind-proxy if a proxy ends TLS",
         ));
     }
-    let access = Access { origins, hosts, token: rpc_token.clone() };
     if !args.console && !args.abis.files.is_empty() {
         return Err(Failure::new("only the console uses --abi", "add --console"));
     }
-    let output_is_access_log = args.access_log.as_deref().is_some_and(is_an_output);
-    // With --json, a program has asked for the URLs as data.
-    let hides_tokens = output_is_access_log || (log::format() == LogFormat::Json && !json);
-    if hides_tokens && args.console && args.console_token_file.is_none() {
+    let abis = load_abis(&args.abis)?;
+    let nodes = &args.network.network;
+    let network_file = if nodes.is_dir() { nodes.join(NETWORK_FILE) } else { nodes.clone() };
+    args.network.identity = args.network.identity.or_else(|| identity::beside_desk(&network_file));
+    let network = args.network.load()?;
+    let api = api_parts(args.api.as_deref());
+    let may_vote = api.contains(&ApiPart::Signing);
+    if may_vote && network.identity.certificates().first().is_some_and(|leaf| is_gateway(leaf)) {
         return Err(Failure::new(
-            "the console's token cannot be printed, because the gateway's output is an access log or a JSON log",
-            "add --console-token-file FILE; the gateway then creates that file with a token",
+            "--api signing needs a key that can vote, but this certificate is that of a gateway",
+            "add --identity desk, or let callers sign with --api governance",
         ));
     }
-    let abis = load_abis(&args.abis)?;
-    if (args.users.is_some() || args.console) && args.tls.is_none() && !args.listen.is_loopback() {
-        eprintln!("warning: access tokens arrive unencrypted; add --tls, unless a proxy protects them");
-    }
+    let [rpc_token, console_token] = open_tokens(&args, may_vote, &network_file, &network.identity)?;
+    let token = rpc_token.as_ref().map(|file| file.token.clone());
+    let access = Access { origins, hosts, token, may_manage: args.manage };
     let certificate = args.tls.map(ServerCertificate::load).transpose()?;
     let users = match args.users {
         Some(path) => Some(Users::load(path).await?),
@@ -63,32 +67,22 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     let bitcoind = args.bitcoind.zip(args.bitcoind_cookie).map(|(url, cookie)| Bitcoind::new(&url, cookie));
     let bitcoind =
         bitcoind.transpose().hint("write --bitcoind http://127.0.0.1:8332, and the login in --bitcoind-cookie")?;
-    let network = args.network.load()?;
     let mut gateway = Gateway::bind((args.listen, args.rpc_port).into(), network.clone(), access).await?;
     let on_listen = |port: Option<u16>| port.map(|port| (args.listen, port).into());
     for (protocol, address, option) in [
         (Protocol::Tessera, on_listen(args.tessera_port), "--tessera-port"),
         (Protocol::Sawtooth, on_listen(args.sawtooth_port), "--sawtooth-port"),
-        (Protocol::SawtoothComponent, args.sawtooth_port.and(Some(args.sawtooth_component)), "--sawtooth-component"),
         (Protocol::Corda, on_listen(args.corda_port), "--corda-port"),
     ] {
         let Some(address) = address else { continue };
         gateway = gateway.with_port(protocol, Port::open(address).await.hint(format!("choose another {option}"))?);
     }
-    if !args.sawtooth_component.ip().is_loopback() {
-        eprintln!(
-            "warning: every program that can reach {} can act as a transaction processor; restrict it with a firewall",
-            args.sawtooth_component
-        );
+    if args.sawtooth_port.is_some() {
+        let default = || Endpoint::Socket(network_file.with_file_name(SAWTOOTH_SOCKET));
+        gateway = with_sawtooth_component(gateway, args.sawtooth_component.unwrap_or_else(default)).await?;
     }
-    let mut tokens = Vec::from_iter(rpc_token.clone());
-    if args.console {
-        let token = args.console_token_file.as_deref().map(load_token).transpose()?.unwrap_or_else(Token::generate);
-        if rpc_token.as_ref() == Some(&token) {
-            return Err(Failure::new("the console has the token that wallets get", "use another --console-token-file"));
-        }
-        tokens.push(token.clone());
-        gateway = gateway.with_console(Some(token), Options { abis, sandbox: None });
+    if let Some(file) = &console_token {
+        gateway = gateway.with_console(Some(file.token.clone()), Options { abis, sandbox: None });
     }
     let requirement = args.trust.requirement(&network).await?;
     for (name, option, is_set) in [
@@ -103,14 +97,6 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
             ));
         }
     }
-    let api = match args.api {
-        Some(parts) if parts.is_empty() => ApiPart::ALL
-            .iter()
-            .copied()
-            .filter(|part| !matches!(part, ApiPart::Signing | ApiPart::Bitcoin | ApiPart::Feed))
-            .collect(),
-        parts => parts.unwrap_or_default(),
-    };
     let gateway = gateway
         .with_api(&api)
         .requiring(requirement)
@@ -121,7 +107,15 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
     let gateway = gateway.following_recoveries(args.trust.constitution.is_none());
     let gateway = gateway.with_access_log(args.access_log.as_deref().map(open_access_log).transpose()?);
     let serve = async {
-        let hidden = if hides_tokens { &tokens[..] } else { &[] };
+        let tokens = [("gateway", rpc_token), ("console", console_token)];
+        let tokens = Vec::from_iter(tokens.into_iter().filter_map(|(owner, file)| Some((owner, file?))));
+        for (owner, file) in &tokens {
+            eprintln!("the {owner}'s token is in {}", file.path.display());
+        }
+        // With --json, a program has asked for the URLs as data. Any other output may be a log, unless it is a terminal.
+        let shows_tokens =
+            (json || io::stdout().is_terminal()) && !args.access_log.as_deref().is_some_and(is_an_output);
+        let hidden = if shows_tokens { &[] } else { &tokens[..] };
         if args.access_log.as_deref().is_some_and(is_standard_output) {
             // Standard output has only the lines of the access log.
             urls(&gateway, false, hidden).lines().for_each(|line| eprintln!("{line}"));
@@ -141,6 +135,56 @@ pub async fn gateway(args: GatewayArgs, json: bool) -> Result<(), Failure> {
         () = serve => {}
     }
     Ok(())
+}
+
+/// The parts that `--api` enables.
+fn api_parts(listed: Option<&[ApiPart]>) -> Vec<ApiPart> {
+    let needs_naming = |part: &ApiPart| matches!(part, ApiPart::Signing | ApiPart::Bitcoin | ApiPart::Feed);
+    match listed {
+        Some([]) => ApiPart::ALL.iter().copied().filter(|part| !needs_naming(part)).collect(),
+        listed => listed.unwrap_or_default().to_vec(),
+    }
+}
+
+/// The token of the gateway, unless logins take its place, and that of the console, if there is one.
+fn open_tokens(
+    args: &GatewayArgs,
+    may_vote: bool,
+    network_file: &Path,
+    identity: &Identity,
+) -> Result<[Option<TokenFile>; 2], Failure> {
+    let open = |option: &str, named: Option<&Path>, purpose: &str| {
+        TokenFile::open(option, named, &network_file.with_file_name(default_name(purpose, identity)?))
+    };
+    let purpose = match (args.manage, may_vote) {
+        (false, false) => "gateway",
+        (true, false) => "manage",
+        (false, true) => "vote",
+        (true, true) => "manage-vote",
+    };
+    let needs_token = args.users.is_none() || args.token_file.is_some();
+    let rpc = needs_token.then(|| open("--token-file", args.token_file.as_deref(), purpose)).transpose()?;
+    let console = args.console.then(|| open("--console-token-file", args.console_token_file.as_deref(), "console"));
+    let console = console.transpose()?;
+    if rpc.as_ref().zip(console.as_ref()).is_some_and(|(rpc, console)| rpc.token == console.token) {
+        return Err(Failure::new("the console has the token that wallets get", "use another --console-token-file"));
+    }
+    Ok([rpc, console])
+}
+
+async fn with_sawtooth_component(gateway: Gateway, endpoint: Endpoint) -> Result<Gateway, Failure> {
+    let hint = "choose another --sawtooth-component";
+    match endpoint {
+        Endpoint::Socket(path) => {
+            let socket = PrivateSocket::open(&path).await;
+            let socket = socket.map_err(|error| format!("cannot listen at {}: {error}", path.display())).hint(hint)?;
+            Ok(gateway.with_sawtooth_socket(socket))
+        }
+        Endpoint::Port(address) => {
+            eprintln!("warning: every program that can reach {address} can act as a transaction processor");
+            Ok(gateway.with_port(Protocol::SawtoothComponent, Port::open(address).await.hint(hint)?))
+        }
+    }
 }
 
 fn open_access_log(path: &Path) -> Result<AccessLog, Failure> {
@@ -163,13 +207,13 @@ fn is_an_output(path: &Path) -> bool {
 }
 
 /// `url` with the word `TOKEN` in place of each of these `tokens`.
-fn without_tokens(url: &str, tokens: &[Token]) -> String {
-    let is_token = |segment: &str| tokens.iter().any(|token| token.expose_secret() == segment);
+fn without_tokens(url: &str, tokens: &[(&str, TokenFile)]) -> String {
+    let is_token = |segment: &str| tokens.iter().any(|(_, file)| file.token.expose_secret() == segment);
     Vec::from_iter(url.split('/').map(|segment| if is_token(segment) { "TOKEN" } else { segment })).join("/")
 }
 
 /// The URLs of the gateway's ports without the `hidden` tokens, as text or as a line of JSON.
-fn urls(gateway: &Gateway, json: bool, hidden: &[Token]) -> String {
+fn urls(gateway: &Gateway, json: bool, hidden: &[(&str, TokenFile)]) -> String {
     let urls = [
         ("url", "Ethereum JSON-RPC", gateway.url_of(Protocol::Ethereum)),
         ("tessera_url", "Tessera's API", gateway.url_of(Protocol::Tessera)),
@@ -205,31 +249,6 @@ pub fn load_abis(args: &AbiArgs) -> Result<Abis, Failure> {
     Ok(abis)
 }
 
-/// Reads the token from `file`, or generates one and stores it there, readable by the owner only.
-///
-/// # Errors
-/// If the file is not readable or writable, or contains no token.
-fn load_token(file: &Path) -> Result<Token, Failure> {
-    match synod_files::text(file, SMALL_FILE_BYTES_MAX) {
-        Ok(text) => Token::parse(text.trim()).ok_or_else(|| {
-            let message =
-                format!("{} contains no token: {} or more letters and digits", file.display(), Token::SIZE_MIN);
-            Failure::new(message, "use a file that does not exist; the gateway then creates a token")
-        }),
-        Err(FileError::Unreadable { error, .. }) if error.kind() == ErrorKind::NotFound => {
-            let token = Token::generate();
-            let line = format!("{}\n", token.expose_secret());
-            file::write(file, line.as_bytes(), file::Access::Secret).map_err(|_| {
-                let message = format!("cannot write {}", file.display());
-                Failure::new(message, "choose a writable file for the token")
-            })?;
-            eprintln!("created {} with a new token", file.display());
-            Ok(token)
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
 impl From<GatewayError> for Failure {
     fn from(error: GatewayError) -> Self {
         let hint = match &error {
@@ -252,19 +271,12 @@ impl From<GatewayError> for Failure {
     }
 }
 
+/// The default socket for Sawtooth's processors, beside the network file.
+const SAWTOOTH_SOCKET: &str = "sawtooth.sock";
+
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn token_files_are_created_once() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("token");
-        let made = load_token(&file).unwrap();
-        assert_eq!(load_token(&file).unwrap(), made);
-        std::fs::write(&file, "short").unwrap();
-        assert!(load_token(&file).is_err());
-    }
 
     #[test]
     fn a_port_in_use_is_reported_with_a_hint() {

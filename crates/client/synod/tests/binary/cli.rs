@@ -71,6 +71,7 @@ fn failures_have_hints() {
         "leave it out",
     );
     check_failure(&["gateway", "--nodes", "/nowhere", "--allow-host", "*.example"], "can never match", "correct");
+    check_failure(&["gateway", "--nodes", "/nowhere", "--listen", "0.0.0.0"], "unencrypted", "--behind-proxy");
     check_failure(&["ledger", "verify", "/nowhere"], "cannot read /nowhere", "node's directory");
     check_failure(&["receipt", "verify", "/nowhere"], "certificate is missing", "--service");
     check_failure(

@@ -1,5 +1,6 @@
 //! A gateway with restricted access.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -41,14 +42,41 @@ fn a_gateway_serves_its_token_and_hosts_only() {
 }
 
 #[test]
+fn a_token_is_for_one_identity_and_its_rights() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let member = sandbox.dir.join("members/member-1").display().to_string();
+    let options = [&[][..], &["--manage"], &["--identity", &member], &["--identity", &member, "--api", "signing"]];
+    let gateways = options.map(|options| Gateway::start(&sandbox, options));
+    let (_again, url_again) = Gateway::start(&sandbox, &[]);
+    assert_eq!(split(&url_again).1, split(&gateways[0].1).1, "the next start has the same token");
+
+    for (_, url) in &gateways {
+        let (address, own_path) = split(url);
+        for path in gateways.iter().map(|(_, url)| split(url).1).chain(["/"]) {
+            let expected = if path == own_path { "HTTP/1.1 200 " } else { "HTTP/1.1 403 " };
+            assert!(ask(address, path, address).starts_with(expected));
+        }
+    }
+    let paths = BTreeSet::from_iter(gateways.iter().map(|(_, url)| split(url).1));
+    assert_eq!(paths.len(), gateways.len());
+
+    let set_rules = json!({"jsonrpc": "2.0", "id": 1, "method": "access_setRules", "params": []}).to_string();
+    for ((_, url), may_manage) in gateways.iter().zip([false, true, false, false]) {
+        let (address, path) = split(url);
+        let answer = exchange(address, &format!("POST {path} HTTP/1.1"), &set_rules);
+        assert_eq!(answer.starts_with("HTTP/1.1 200 "), may_manage, "{answer}");
+        assert_eq!(answer.contains("synod gateway --manage"), !may_manage, "{answer}");
+    }
+}
+
+#[test]
 fn a_gateway_sends_requests_to_proven_nodes_only() {
     let sandbox = Sandbox::start();
     let refused = sandbox.synod(&["gateway", "--rpc-port", "0", "--assurance", "hardware"]);
     assert!(refused.status == 1 && refused.stderr.contains("no node meets the requirement"), "{}", refused.stderr);
 
     let (_gateway, url) = Gateway::start(&sandbox, &["--assurance", "operator-vouched"]);
-    let address = url.trim_start_matches("http://");
-    let answer = ask(address, "/", address);
+    let answer = ask_at(&url);
     assert!(answer.contains(r#""result":"0x"#), "{answer}");
 }
 
@@ -60,9 +88,9 @@ fn forgotten_connections_do_not_use_up_open_files() {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!(r#"ulimit {limit} && exec "$0" "$@""#)]).arg(synod());
         let (_gateway, url) = Gateway::start_with(shell, &sandbox, &[]);
-        let address = url.trim_start_matches("http://");
+        let (address, _) = split(&url);
         let mut forgotten: Vec<_> = (0..200).map(|_| TcpStream::connect(address).unwrap()).collect();
-        assert!(ask(address, "/", address).contains(r#""result":"0x"#), "{limit}");
+        assert!(ask_at(&url).contains(r#""result":"0x"#), "{limit}");
         assert!(exchange(address, "GET /liveness HTTP/1.1", "").starts_with("HTTP/1.1 200 "), "{limit}");
 
         let oldest = &mut forgotten[0];
@@ -117,10 +145,9 @@ fn a_gateway_uses_a_key_in_an_hsm_and_then_the_next_one() {
     // The gateway begins with another actor, so that the change shows.
     shell("for end in crt key; do cp participants/participant-1.$end gateway.$end; done").succeeded();
     let (_gateway, url) = Gateway::start(&sandbox, &["--identity", &sandbox.dir.join("gateway").display().to_string()]);
-    let address = url.trim_start_matches("http://");
     let switch = |name: &str, expected: &str| {
         shell(&format!("for end in crt key; do cp {name}.$end gateway.$end; done")).succeeded();
-        wait_until(expected, || ask(address, "/", address).contains(expected).then_some(()));
+        wait_until(expected, || ask_at(&url).contains(expected).then_some(()));
     };
     shell("synod identity new --name unknown --out unknown").succeeded();
     switch("unknown", "NotAuthorized");
@@ -133,6 +160,18 @@ fn a_gateway_uses_a_key_in_an_hsm_and_then_the_next_one() {
     assert!(other_key.stderr.contains("certificate and key match"), "{}", other_key.stderr);
     let wrong_pin = shell("echo 0000 > pin && synod log get --key 1 --identity second");
     assert!(wrong_pin.stderr.contains("refuses the PIN"), "{}", wrong_pin.stderr);
+}
+
+/// Like [`ask`], at a URL with a token.
+pub fn ask_at(url: &str) -> String {
+    let (address, path) = split(url);
+    ask(address, path, address)
+}
+
+/// The address and the path of a URL with a token.
+fn split(url: &str) -> (&str, &str) {
+    let rest = url.trim_start_matches("http://");
+    rest.split_at(rest.find('/').expect("the URL has a token"))
 }
 
 /// The answer to a request as any Ethereum tool makes it.

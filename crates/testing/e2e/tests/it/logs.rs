@@ -61,18 +61,19 @@ fn a_gateway_outlasts_its_outputs_and_sighup() {
     let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
     let (_reader, full) = full_output();
     let (_, closed) = io::pipe().unwrap();
+    std::fs::write(sandbox.dir.join("token"), TOKEN).unwrap();
     for output in [full, closed.into()] {
-        let [port, component] = free_ports();
+        let [port, _] = free_ports();
         let mut command = Command::new(synod());
         command.args(["gateway", "--rpc-port", &port.to_string(), "--sawtooth-port", "0"]);
-        command.args(["--sawtooth-component", &format!("127.0.0.1:{component}"), "--nodes"]).arg(&sandbox.network_file);
+        command.args(["--nodes", ".", "--token-file", "token"]).current_dir(&sandbox.dir);
         let mut gateway = Process::start(&mut command, output);
-        let mut client = wait_until("the gateway", || TcpStream::connect(("127.0.0.1", component)).ok());
+        let mut client = wait_until("the gateway", || UnixStream::connect(sandbox.dir.join("sawtooth.sock")).ok());
         // The gateway warns of a program that does not speak ZeroMQ, and closes its connection.
         client.write_all(&[0; 64]).unwrap();
         io::copy(&mut client, &mut io::sink()).unwrap();
         kill("-HUP", [gateway.0.id()]);
-        assert!(ask(&format!("127.0.0.1:{port}"), "/", "localhost").contains(r#""result":"0x"#));
+        assert!(ask(&format!("127.0.0.1:{port}"), &format!("/{TOKEN}"), "localhost").contains(r#""result":"0x"#));
         gateway.stop();
     }
 }
@@ -122,19 +123,17 @@ fn an_access_log_on_standard_output_has_no_token() {
 fn a_gateway_prints_its_tokens_into_no_collected_log() {
     let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
     for (options, shows_tokens) in [
-        (&["--log-format", "json"][..], false),
+        (&[][..], false),
+        (&["--log-format", "json"], false),
         (&["--access-log", "-", "--json"], false),
         (&["--access-log", "/dev/stderr"], false),
-        (&["--access-log", "access.log"], true),
+        (&["--access-log", "access.log", "--json"], true),
         (&["--log-format", "json", "--json"], true),
     ] {
         let outputs = outputs_of_a_gateway(&sandbox, options).concat();
         assert_eq!(outputs.contains(TOKEN), shows_tokens, "{options:?}: {outputs}");
         assert_eq!(outputs.contains("/console/TOKEN/"), !shows_tokens, "{options:?}: {outputs}");
     }
-    let arguments = ["gateway", "--rpc-port", "0", "--console", "--access-log", "-", "--nodes", "."];
-    let refused = Command::new(synod()).args(arguments).current_dir(&sandbox.dir).output().unwrap();
-    assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("--console-token-file"));
 }
 
 /// The gateway's token, and the start of the console's.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use synod_e2e::{Load, Sandbox, wait_until};
 
-use crate::gateway::{Gateway, ask};
+use crate::gateway::{Gateway, ask_at};
 
 const NODES: usize = 7;
 
@@ -24,7 +24,7 @@ fn seven_nodes_and_a_gateway_stay_connected() {
 
     let (_gateway, url) = Gateway::start(&sandbox, &["--assurance", "operator-vouched"]);
     let load = Load::at(&sandbox.nodes, &sandbox.identity, 4, Duration::from_millis(50));
-    let answers = call_concurrently(url.trim_start_matches("http://"));
+    let answers = call_concurrently(&url);
     let writes = load.stop().len();
     println!("{answers} answers of the gateway, {writes} writes; reports of each node: {:?}", reports());
     assert!(writes > 0 && are_connected());
@@ -36,10 +36,10 @@ fn seven_nodes_and_a_gateway_stay_connected() {
 }
 
 /// Calls the gateway from 64 threads, for longer than a handshake may take. Returns the number of answers.
-fn call_concurrently(address: &str) -> usize {
+fn call_concurrently(url: &str) -> usize {
     let until = Instant::now() + Duration::from_secs(12);
     let call = || {
-        let answer = ask(address, "/", address);
+        let answer = ask_at(url);
         assert!(answer.contains(r#""result":"0x"#), "{answer}");
         thread::sleep(Duration::from_millis(100));
     };
