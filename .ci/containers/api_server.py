@@ -184,14 +184,14 @@ def accepts_the_guides_values_for_aws() -> None:
 
 def create_secrets(folder: Path) -> None:
     """Runs the guide's commands that create Secrets. No pod reads them, so the files' contents do not matter."""
-    for name in ["network.json", "service.crt", "desk.crt", "desk.key", "monitor.crt", "monitor.key"]:
+    for name in ["network.json", "service.crt", "gateway.crt", "gateway.key", "monitor.crt", "monitor.key"]:
         (folder / name).write_text(name)
     for line in GUIDE.read_text().splitlines():
         if line.startswith("    ") and "kubectl create secret" in line:
             output("bash", "-eo", "pipefail", "-c", line, cwd=folder)
     assert {secret["metadata"]["name"]: sorted(secret["data"]) for secret in get("secrets")} == {
         "north-monitor": ["monitor.crt", "monitor.key", "service.crt"],
-        "north-network": ["desk.crt", "desk.key", "network.json", "service.crt"],
+        "north-network": ["gateway.crt", "gateway.key", "network.json", "service.crt"],
         "north-token": ["token"],
     }
 

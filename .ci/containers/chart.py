@@ -15,6 +15,7 @@ from host import DEPLOY, Host, call, output, refusal, request, temporary_host, w
 from pods import CHART, OLD_IMAGE, Pod, render
 
 TOKEN = "0123456789abcdef"
+PEERS = {"peers": [{"ipBlock": {"cidr": "127.0.0.1/32"}}]}
 
 
 class Organisation:
@@ -25,6 +26,7 @@ class Organisation:
         self.home = host.directory(name)
         client, peer = host.free_port(), host.free_port()
         self.values: dict[str, Any] = {"image": OLD_IMAGE, "node": {"clientPort": client, "peerPort": peer}}
+        self.values["node"]["allowFrom"] = PEERS
         self.values["backup"] = {"enabled": False}
         if host.assigned_id:
             self.values["userId"] = "assigned"
@@ -69,12 +71,14 @@ def lints_and_refuses_unsafe_values() -> None:
         ({"node": {"replicas": 2}}, "replicas"),
         ({"gateway": {"enabled": True, "tokenSecret": "token"}}, "networkSecret"),
         ({"gateway": {"enabled": True, "networkSecret": "network"}}, "gateway.tokenSecret or gateway.users"),
+        ({"gateway": {"enabled": True, "networkSecret": "network", "tokenSecret": "token"}}, "gateway.behindProxy"),
+        ({"node": {}}, "node.allowFrom.peers"),
         ({"backup": {}}, "backup.url or backup.existingClaim"),
         ({"backup": {"enabled": True, "url": "s3://key:secret@bank/north"}}, "/backup/url"),
         ({"monitoring": {"enabled": True}}, "/monitoring/secret"),
     ]
     for values, reason in refused:
-        required = {"image": OLD_IMAGE, "backup": {"url": "s3://bank/north"}}
+        required = {"image": OLD_IMAGE, "backup": {"url": "s3://bank/north"}, "node": {"allowFrom": PEERS}}
         error = refusal("helm", "template", CHART, "--values=-", stdin=json.dumps(required | values))
         assert reason in error, error
     print("the chart passes helm lint, and refuses unsafe values")
@@ -103,7 +107,7 @@ def start_gateway(organisation: Organisation) -> str:
     organisation.synod("identity", "new", "--name=gateway", "--out=tls")
     organisation.values["gateway"] = {
         "enabled": True,
-        "networkSecret": organisation.secret("network", "network.json", "service.crt", "desk.crt", "desk.key"),
+        "networkSecret": organisation.secret("network", "network.json", "service.crt", "gateway.crt", "gateway.key"),
         "tokenSecret": organisation.secret("token", "token"),
         "tlsSecret": organisation.secret("tls", "tls.crt", "tls.key"),
         "api": ["log", "receipts"],
@@ -115,6 +119,7 @@ def start_gateway(organisation: Organisation) -> str:
     origin = gateway.url("livenessProbe").removesuffix("/liveness")
     assert request(f"{origin}/v1/log/8")[0] == 403, "the gateway needs no token"
     written = call(f"{origin}/{TOKEN}/v1/log/8", {"message": "sold"}, {"Host": f"{gateway.name}.default.svc"})
+    assert TOKEN not in organisation.host.log(gateway.process), "the gateway's log has its token"
     print("under the name of its Service, the gateway wrote", written["txid"])
     return f"{origin}/{TOKEN}"
 

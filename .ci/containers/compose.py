@@ -61,9 +61,12 @@ class Project:
         return Container(name, [self.program, *args], mounts, service.get("environment", {}))
 
     def gateway_url(self) -> str:
-        match = re.search(r"JSON-RPC at (\S+)", self.host.log(self.processes["gateway"]))
+        log = self.host.log(self.processes["gateway"])
+        match = re.search(r"JSON-RPC at (\S+)/TOKEN", log)
         assert match, "the gateway's log has no URL"
-        return match[1]
+        token = (self.host.directory("north") / "gateway.token").read_text().strip()
+        assert token not in log, "the gateway's log has its token"
+        return f"{match[1]}/{token}"
 
 
 def main(program: str) -> None:

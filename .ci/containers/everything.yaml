@@ -31,6 +31,7 @@ gateway:
   networkSecret: north-network
   tokenSecret: north-token
   tlsSecret: north-tls
+  behindProxy: true
   providerCaConfigMap: provider
   users: |
     issuer = "https://login.example.org"

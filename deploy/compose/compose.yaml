@@ -72,13 +72,15 @@ services:
     volumes: ["east:/data"]
     depends_on: {east-accept: *succeeded}
 
-  # `docker compose logs gateway` shows its URL, which has the token.
+  # `docker compose cp gateway:/data/gateway.token .` gets its token.
   gateway:
     <<: *synod
     command:
       - gateway
       - --nodes=/data/network.json
       - --listen=0.0.0.0
+      # The engine forwards the port from loopback only. To publish it to other machines, replace this option with --tls.
+      - --behind-proxy
       - --rpc-port=8545
       - --allow-host=gateway
       - --token-file=/data/gateway.token

@@ -43,10 +43,11 @@ node:
     loadBalancerSourceRanges: []
     # For the types NodePort and LoadBalancer. Cluster hides the clients' addresses from limits and from allowFrom.
     externalTrafficPolicy: Local
-  # Who may connect to each port, as the `from` of a NetworkPolicy. An empty list admits all.
+  # Who may connect to each port, as the `from` of a NetworkPolicy.
   allowFrom:
-    # The release's gateway is added. Include monitors, and the gateways of other organisations.
+    # An empty list admits all. The release's gateway is added. Include monitors, and the gateways of other organisations.
     clients: []
+    # Required: the other nodes, such as [{ipBlock: {cidr: 192.0.2.8/32}}].
     peers: []
   # The cluster cannot see whether the network can spare this node. So a drain waits until you delete the pod.
   disruptionBudget: true
@@ -87,14 +88,16 @@ gateway:
   # Defaults to `image`. Set it to the old one during an upgrade, because gateways follow the nodes.
   image: ""
   replicas: 2
-  # The Secret with network.json, service.crt, desk.crt and desk.key.
+  # The Secret with network.json, service.crt, gateway.crt and gateway.key.
   networkSecret: ""
   # One of the next two is required. A Secret whose key `token` has 16 or more letters and digits:
   tokenSecret: ""
   # The text of the file for --users:
   users: ""
-  # A Secret of the type kubernetes.io/tls. Without it, the gateway serves plain HTTP.
+  # One of the next two is required. A Secret of the type kubernetes.io/tls:
   tlsSecret: ""
+  # Or plain HTTP, because an ingress or a service mesh ends TLS, and only that can reach the gateway:
+  behindProxy: false
   # A ConfigMap whose key ca.crt has the CAs of the OpenID provider. The image has none.
   providerCaConfigMap: ""
   # The names under which clients reach the gateway, besides those of its Service.

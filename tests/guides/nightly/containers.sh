@@ -59,18 +59,17 @@ for node in north south east; do
     echo "  $node: {ulimits: {nofile: $(ulimit -Hn), nproc: 4096}}" >>compose.override.yaml
 done
 
-# Prints the hash of the first block, through the URL in the gateway's log.
+# Prints the hash of the first block, with the token that the guide's commands have copied.
 first_block() {
-    local url
-    url=$(docker-compose logs gateway | grep --only-matching 'http://0.0.0.0:[^ ]*' | head -n 1)
-    curl --silent --fail "${url/0.0.0.0/127.0.0.1}" \
+    curl --silent --fail "http://127.0.0.1:8545/$(cat gateway.token)" \
         --json '{"jsonrpc": "2.0", "id": 1, "method": "eth_getBlockByNumber", "params": ["0x0", false]}' | grep -o '"hash":"0x[^"]*"'
 }
 
-follow operate/kubernetes 'docker compose' 'docker compose' docker-compose
+follow operate/kubernetes 'compose up' 'docker compose' docker-compose
+follow operate/kubernetes 'compose cp' 'docker compose' 'eventually docker-compose'
 founded=$(eventually first_block)
 docker-compose down
-follow operate/kubernetes 'docker compose' 'docker compose' docker-compose
+follow operate/kubernetes 'compose up' 'docker compose' docker-compose
 [ "$(eventually first_block)" = "$founded" ]
 prints north podman volume ls --quiet
 docker-compose down --volumes

@@ -6,6 +6,9 @@
 {{- if not (or $gateway.tokenSecret $gateway.users) }}
 {{- fail "every pod in the cluster could act as your organisation through the gateway\nhint: set gateway.tokenSecret or gateway.users" }}
 {{- end }}
+{{- if not (or $gateway.tlsSecret $gateway.behindProxy) }}
+{{- fail "the gateway's tokens and data would cross the cluster unencrypted\nhint: set gateway.tlsSecret, or gateway.behindProxy if a proxy ends TLS" }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -66,6 +69,10 @@ spec:
           {{- end }}
           {{- if eq (.Values.logFormat | default "text") "json" }}
           {{- $env = append $env (dict "name" "SYNOD_LOG_FORMAT" "value" "json") }}
+          {{- end }}
+          {{- if $gateway.behindProxy }}
+          {{- /* During an upgrade, gateway.image may be a release that would refuse the option. */}}
+          {{- $env = append $env (dict "name" "SYNOD_BEHIND_PROXY" "value" "true") }}
           {{- end }}
           {{- with $env }}
           env: {{ toJson . }}

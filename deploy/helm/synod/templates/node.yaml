@@ -9,6 +9,9 @@
 {{- if and (ne $installed .Values.image) (not $isNewImage) }}
 {{- fail (printf "the node's key is sealed for %s, and another build cannot read it\nhint: set node.upgrade.to to the new image, as docs/src/operate/kubernetes.md describes" $installed) }}
 {{- end }}
+{{- if not $node.allowFrom.peers }}
+{{- fail "every address could reach the node's peer port\nhint: list the other nodes in node.allowFrom.peers, such as [{ipBlock: {cidr: 192.0.2.8/32}}]; a node without peers can list 127.0.0.1/32" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -146,7 +149,6 @@ spec:
     matchLabels:
       {{- include "synod.selector" $this | nindent 6 }}
 {{- end }}
-{{- if or $node.allowFrom.clients $node.allowFrom.peers }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -164,8 +166,5 @@ spec:
       from: {{ append . (dict "podSelector" (dict "matchLabels" $gateway)) | toJson }}
       {{- end }}
     - ports: [{port: peer}]
-      {{- with $node.allowFrom.peers }}
-      from: {{ toJson . }}
-      {{- end }}
-{{- end }}
+      from: {{ toJson $node.allowFrom.peers }}
 {{- end }}
