@@ -83,7 +83,7 @@ export function actorId(path) {
 
 /** Starts a gateway for the identity at `path`, and returns its URL. */
 export async function startGateway(path) {
-  const args = ["gateway", "--json", "--rpc-port", "0", "--identity", path];
+  const args = ["gateway", "--json", "--manage", "--rpc-port", "0", "--identity", path];
   const gateway = spawn("synod", args, { stdio: ["ignore", "pipe", "inherit"] });
   process.on("exit", () => gateway.kill());
   gateway.unref();

@@ -59,7 +59,7 @@ export async function actorId(organisation) {
  * @returns {Promise<string>} The URL of its new gateway.
  */
 export async function startGateway(organisation) {
-  const options = ["--identity", organisation, "--rpc-port", "0", "--api", "receipts", "--json"];
+  const options = ["--identity", organisation, "--rpc-port", "0", "--api", "receipts", "--manage", "--json"];
   const gateway = spawn("synod", ["gateway", ...options], { stdio: ["ignore", "pipe", "pipe"] });
   gateways.push(gateway);
   let messages = "";

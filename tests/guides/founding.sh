@@ -30,9 +30,9 @@ synod network accept --yes --no-run west-1.invitation.toml
 await_voters 4
 
 synod constitution show >trusted.toml
-follow_in_background operate/gateway 'synod gateway' 8545 '0 --constitution trusted.toml' >gateway.log 2>&1
+follow_in_background operate/gateway '--rpc-port 8545' 8545 '0 --constitution trusted.toml' >gateway.log 2>&1
 url=$(eventually grep -om1 'http://127.0.0.1:[0-9]*' gateway.log)
-prints '"result":"0x1092"' curl --silent --json '{"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}' "$url"
+prints '"result":"0x1092"' curl --silent --json '{"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}' "$url/$(cat gateway-*.token)"
 follow_in_background develop/console 'synod gateway' --console '--console --rpc-port 0' >console.log 2>&1
 eventually grep --quiet 'http://.*/console/' console.log
 

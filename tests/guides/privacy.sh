@@ -10,7 +10,9 @@ declare gateway_port webhook_port token
 take_port gateway_port
 replacements+=(8546 "$gateway_port")
 follow_in_background develop/confidential-contracts 'synod gateway'
-eventually cast chain-id --rpc-url "http://127.0.0.1:$gateway_port"
+eventually test -s second.token
+second_url=http://127.0.0.1:$gateway_port/$(cat second.token)
+eventually cast chain-id --rpc-url "$second_url"
 
 take_port webhook_port
 node --eval 'http.createServer((request, response) => request.on("end", () => response.end()).pipe(process.stdout))
@@ -23,7 +25,7 @@ follow develop/confidential-contracts 'synod_login' >balance.txt
 grep -xE '[1-9][0-9]+' balance.txt
 cast rpc synod_revoke --rpc-url "$ETH_RPC_URL/t/$token"
 eventually fails_with 'was revoked' cast balance "$(cast wallet address "$KEY")" --rpc-url "$ETH_RPC_URL/t/$token"
-cast logs --from-block 0 --rpc-url "http://127.0.0.1:$gateway_port/main/audit" && exit 1
+cast logs --from-block 0 --rpc-url "$second_url/main/audit" && exit 1
 follow develop/confidential-contracts '.auditors' 'cast logs' 'eventually cast logs'
 party=$(openssl rand -base64 32)
 follow develop/privacy-groups '.parties' 'BULeR8JyUWhiuuCMU/HLA0Q5pzkYT+cHII3ZKBey3Bo=' "$party"
@@ -34,7 +36,7 @@ issuer=$(cast wallet address "$KEY")
 bytecode=$(jq -r .Token.bytecode "$SYNOD_NPM/contracts.json")
 contract=$(cast send --json --rpc-url "$SYNOD_RPC_URL" --private-key "$KEY" --create "$bytecode" | jq -r .contractAddress)
 read_as_rival() {
-    cast call --rpc-url "http://127.0.0.1:$gateway_port" "$contract" 'balanceOf(address)(uint256)' "$issuer"
+    cast call --rpc-url "$second_url" "$contract" 'balanceOf(address)(uint256)' "$issuer"
 }
 eventually prints '^[1-9]' read_as_rival
 follow develop/access-rules 'contract protect' ADDRESS "$contract" ISSUER "$issuer"

@@ -152,7 +152,7 @@ class PastedKeys(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        command = "synod gateway --json --rpc-port 0 --api log,payloads,governance,signing,bitcoin,feed"
+        command = "synod gateway --json --manage --rpc-port 0 --api log,payloads,governance,signing,bitcoin,feed"
         network = ["--nodes", str(SANDBOX), "--identity", str(MEMBER)]
         gateway = cls.enterClassContext(subprocess.Popen(command.split() + network, stdout=subprocess.PIPE))
         cls.addClassCleanup(gateway.kill)

@@ -31,7 +31,7 @@ export async function withDemo(args, check) {
       page.setDefaultTimeout(WAIT_MS_MAX);
       page.on("pageerror", (error) => problems.push(`${role}: ${error}`));
       page.on("request", (request) => {
-        if (![url, gateway].includes(new URL(request.url()).origin)) problems.push(`${role} requested ${request.url()}`);
+        if (![url, new URL(gateway).origin].includes(new URL(request.url()).origin)) problems.push(`${role} requested ${request.url()}`);
       });
       await page.goto(`${url}/?role=${role}`);
       await page.getByText(/shipments? visible/).waitFor();

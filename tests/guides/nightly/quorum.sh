@@ -13,7 +13,7 @@ follow develop/privacy-groups 'synod gateway' 8546 "$second_port" 8547 "$third_p
 for port in "$second_port" "$third_port"; do eventually curl --silent --output /dev/null "127.0.0.1:$port"; done
 
 block develop/privacy-groups 'waitForTransactionReceipt' \
-    '8545, 8546, 8547' "${SYNOD_RPC_URL##*:}, $second_port, $third_port" >send.js
+    8546/ "$second_port/" 8547/ "$third_port/" '"8545"' "\"${SYNOD_RPC_URL##*:}\"" >send.js
 node send.js >results.txt
 printf '0x%064x\n0x\n' 42 | diff - results.txt
 

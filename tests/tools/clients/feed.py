@@ -17,6 +17,7 @@ from pathlib import Path
 from synod import Client, SynodError
 
 NETWORK = Path(os.environ["SYNOD_DIR"])
+TOKEN_FILE = NETWORK / "feed.token"
 EXAMPLE = Path(os.environ["SYNOD_REPOSITORY"], "examples/feed/mirror.py")
 KILLS = int(os.environ.get("SYNOD_FEED_KILLS", "7"))  # Of each of consumer, gateway and leader.
 writer = Client(os.environ["MEMBER_2_URL"])
@@ -56,13 +57,17 @@ def reserve_port():
 
 def start_gateway(port):
     options = ["--rpc-port", str(port), "--identity", NETWORK / "members/member-1", "--api", "feed"]
-    gateway = start("synod", "gateway", "--json", *options, stdout=subprocess.PIPE)
+    gateway = start("synod", "gateway", "--json", "--token-file", TOKEN_FILE, *options, stdout=subprocess.PIPE)
     assert gateway.stdout.readline()
     return gateway
 
 
+def gateway_url(port: int) -> str:
+    return f"http://127.0.0.1:{port}/{TOKEN_FILE.read_text().strip()}"
+
+
 def start_mirror(port, database="mirror.db", **options):
-    return start(sys.executable, EXAMPLE, f"http://127.0.0.1:{port}", database, **options)
+    return start(sys.executable, EXAMPLE, gateway_url(port), database, **options)
 
 
 def leader():
@@ -199,7 +204,7 @@ def main():
         assert "CursorLost" in start_mirror(port, stderr=subprocess.PIPE).communicate(timeout=120)[1]
     assert int(shell("synod log put --key 1 --message later").split(".")[1]) > 2 * len(written)
     assert mirrored() == written
-    assert Client(f"http://127.0.0.1:{port}").read_changes(after=kept).changes[0].data["message"] == "private 0"
+    assert Client(gateway_url(port)).read_changes(after=kept).changes[0].data["message"] == "private 0"
 
 
 with processes:

@@ -146,7 +146,7 @@ async function checkAudit(t, sandbox) {
 
 test("a confidential network", async (t) => {
   const sandbox = await start(t, "sandbox");
-  const gateway = (identity) => start(t, "gateway", "--console", "--api", "--nodes", sandbox.network_file, "--identity", `${sandbox.dir}/${identity}`);
+  const gateway = (identity) => start(t, "gateway", "--console", "--manage", "--api", "--nodes", sandbox.network_file, "--identity", `${sandbox.dir}/${identity}`);
   const organisations = [];
   for (const [place, identity] of ["participants/participant-1", "members/member-2"].entries()) {
     const { url, console_url } = await gateway(identity);
@@ -187,7 +187,8 @@ async function checkVoters(sandbox, [participant, member]) {
   const form = await member.page.locator("form").evaluate((form) => Object.fromEntries(new FormData(form)));
   const post = async (url, fields) => (await fetch(url, { method: "POST", body: new URLSearchParams({ ...form, choice: "accept", ...fields }) })).status;
   assert.equal(await post(`${participant.console_url}proposals/1/ballot`), 403);
-  assert.equal(await post(`${member.url}/console/proposals/1/ballot`), 403, "a wallet's URL lacks the token");
+  const { origin, pathname: walletToken } = new URL(member.url);
+  assert.equal(await post(`${origin}/console${walletToken}/proposals/1/ballot`), 403, "a wallet has another token");
   assert.equal(await post(`${member.console_url}proposals/1/ballot`, { digest: "00" }), 409);
   assert.equal(await post(`${member.console_url}sandbox/kill-leader`), 404);
 

@@ -3,7 +3,9 @@
 // Needs a sandbox with three participants, and the folder of `synod_tools::quorum` as the working directory.
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, request } from "node:http";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { test } from "node:test";
@@ -49,8 +51,26 @@ const { fromPublicKey, toPublicKey } = require(`${project}/client/integration-te
 assignParties([...Object.values(enclave).map(({ publicKey }) => publicKey), fromPublicKey, toPublicKey]);
 const gateways = await Promise.all([1, 2, 3].map(startGateway));
 const port = (url) => Number(new URL(url).port);
-const ports = { 22000: port(gateways[0].url), 9081: port(gateways[0].tessera_url) };
-Object.values(network).forEach(({ url }, index) => (ports[port(url)] = port(gateways[index].url)));
+const proxies = await Promise.all(gateways.map(({ url }) => startProxy(url)));
+const ports = { 22000: proxies[0], 9081: await startProxy(gateways[0].tessera_url) };
+Object.values(network).forEach(({ url }, index) => (ports[port(url)] = proxies[index]));
+
+/**
+ * The projects' tests have fixed URLs without a token. Returns the port of a proxy that adds it.
+ * @param {string} url
+ * @returns {Promise<number>}
+ */
+async function startProxy(url) {
+  const proxy = createServer((incoming, outgoing) => {
+    const options = { method: incoming.method, headers: incoming.headers };
+    const forwarded = request(url + incoming.url, options, (response) => {
+      response.pipe(outgoing.writeHead(response.statusCode, response.headers));
+    });
+    incoming.pipe(forwarded);
+  });
+  await once(proxy.listen(0, "127.0.0.1").unref(), "listening");
+  return proxy.address().port;
+}
 
 function node(directory, ...args) {
   const env = { ...process.env, REDIRECTED_PORTS: JSON.stringify(ports) };

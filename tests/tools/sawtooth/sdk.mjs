@@ -35,7 +35,10 @@ export function start(program, args, stdout = "ignore") {
 
 export class Gateway {
   static async start(participant, ...options) {
-    const ports = ["--rpc-port", "0", "--sawtooth-port", "0", "--sawtooth-component", "127.0.0.1:0"];
+    const socket = `ipc://${process.env.SYNOD_DIR}/${randomUUID().slice(0, 8)}.sock`;
+    // One gateway has a TCP port, as processors in containers need.
+    const component = participant === 2 ? "tcp://127.0.0.1:0" : socket;
+    const ports = ["--rpc-port", "0", "--sawtooth-port", "0", "--sawtooth-component", component];
     const identity = `${process.env.SYNOD_DIR}/participants/participant-${participant}`;
     let output = "";
     for await (const chunk of start("synod", ["gateway", "--json", ...ports, "--identity", identity, ...options], "pipe").stdout) {

@@ -187,19 +187,40 @@ fn safes_and_backups_alone_recover_a_new_network() {
 }
 
 #[test]
+fn the_default_key_of_a_gateway_cannot_vote() {
+    let all = Consortium::of(&["north"]);
+    all.at("north", "synod network found --name harbours").succeeded();
+    let _node = all.accept_and_run("north", INVITATION);
+    all.retry("north", "synod log put --key 1 --message moored --identity gateway");
+    let propose = |identity: &str| format!("synod proposal submit epoch.toml --identity {identity}");
+    fs::write(all.dir("north").join("epoch.toml"), "[[action]]\naction = 'begin_epoch'").unwrap();
+    all.refuses("north", &propose("gateway"), "SignerIsGateway");
+    all.at("north", &propose("desk")).succeeded();
+    all.refuses("north", "synod ballot submit 1 accept --identity gateway", "SignerIsGateway");
+    all.at("north", "synod identity new --name renewed --gateway --issuer safe/ca --out renewed").succeeded();
+    all.refuses("north", "synod ballot submit 1 accept --identity renewed", "SignerIsGateway");
+
+    // The gateway chooses that key, whether or not its machine has the other.
+    all.at("edge", "cp ../north/network.json ../north/service.crt ../north/gateway.* .").succeeded();
+    for machine in ["north", "edge"] {
+        all.refuses(machine, "timeout 60 synod gateway --rpc-port 0 --api signing", "is that of a gateway");
+    }
+}
+
+#[test]
 fn the_keys_for_a_safe_are_only_there() {
     let all = Consortium::of(&["north"]);
     let applied = all.at("south", "synod network apply --name south --host localhost --safe ../drive").succeeded();
     assert!(applied.stderr.contains("the safe ../drive holds your CA's key and your share key"), "{applied:?}");
     let keys = |name: &str| all.at(name, "find . -name '*.key' | sort | xargs").succeeded().stdout;
     assert_eq!(keys("drive"), "./ca.key ./share.key\n");
-    assert_eq!(keys("south"), "./desk.key ./node/slot.key ./platform.key\n");
+    assert_eq!(keys("south"), "./desk.key ./gateway.key ./node/slot.key ./platform.key\n");
     all.at("north", "synod node vouch --dir node --issuer ca && synod identity renew ca").succeeded();
 
     all.at("east", "synod network apply --name east --no-node --ca ../drive/ca").succeeded();
-    assert_eq!(keys("east"), "./desk.key ./safe/share.key\n");
+    assert_eq!(keys("east"), "./desk.key ./gateway.key ./safe/share.key\n");
     all.at("west", "synod network apply --name west --no-node --share-key ../drive/share.key").succeeded();
-    assert_eq!(keys("west"), "./desk.key ./safe/ca.key\n");
+    assert_eq!(keys("west"), "./desk.key ./gateway.key ./safe/ca.key\n");
     for (safe, reason) in [("../drive", "already exists"), ("node/safe", "not apart"), (".", "not apart")] {
         all.refuses("empty", &format!("synod network apply --name other --host localhost --safe {safe}"), reason);
         assert_eq!(fs::read_dir(all.dir("empty")).unwrap().count(), 0);
