@@ -51,7 +51,7 @@ const pairs = {
   "body of a block": blocks.map((block) => rpc("eth_getBlockTransactionCountByNumber", block)),
   "logs of a block": blocks.map((block) => rpc("eth_getLogs", { address: notes.target, fromBlock: block, toBlock: block })),
   "logs with a topic": [1, 2].map((topic) => rpc("eth_getLogs", { fromBlock: "0x0", topics: [null, toBeHex(topic, 32)] })),
-  "private message": [1, 2].map((key) => ({ path: `/app/log/private/${key}?author=${author}` })),
+  "private message": [1, 2].map((key) => ({ path: `/app/log/${key}?author=${author}` })),
   // A loop with 1,000 rounds, and one with a single round.
   "control: 26,000 gas": ["03e8", "0001"].map((rounds) => rpc("eth_call", { data: `0x61${rounds}5b6001900380600357` })),
 };

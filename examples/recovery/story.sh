@@ -77,10 +77,11 @@ fi
 run synod recover finish recovery.json --ledger copies/newer --dir rescue member-1.json member-2.json
 synod node run --dir rescue 2>rescue.txt &
 nodes+=($!)
+participant=$PWD/net/participants/participant-1
 cat >network.json <<JSON
 {
   "service_certificate": "$PWD/net/service.crt",
-  "identity": {"certificate": "$members/member-1.crt", "key": "$members/member-1.key"},
+  "identity": {"certificate": "$participant.crt", "key": "$participant.key"},
   "nodes": [{"id": 4, "url": "https://127.0.0.1:$client"}]
 }
 JSON

@@ -19,7 +19,7 @@ def forged_receipt(network: Network) -> None:
     """A message in the log gets no receipt that claims an Ethereum payment."""
     payment = first_payment(network, to=bytes.fromhex("33" * 20), value=10**18)
     # A successful transaction claims these bytes (docs/src/concepts/ledger.md). A message claims 8 bytes of key, and
-    # its text. Only the tag of the log and the name of the adapter keep the two digests apart.
+    # its text. The tag of the log, the author and the name of the adapter keep the two digests apart.
     claimed = b"synod evm live transaction v1" + keccak(network, payment) + b"\x01" + b"main"
     key = int.from_bytes(claimed[:8], "big")
     forged = receipt_claims(network, network.send(Request("PUT", f"/app/log/{key}", claimed[8:])))

@@ -239,9 +239,9 @@ class PastedKeys(unittest.TestCase):
         for key in KEYS:
             in_url = quote(key, safe="")
             requests = [
-                ("PUT", "/v1/private-log/1", {"message": "text", "readers": [key]}),
-                ("PUT", "/v1/private-log/1", {"message": "text", "readers": key}),
-                ("GET", f"/v1/private-log/1?author={in_url}", None),
+                ("PUT", "/v1/log/1", {"message": "text", "readers": [key]}),
+                ("PUT", "/v1/log/1", {"message": "text", "readers": key}),
+                ("GET", f"/v1/log/1?author={in_url}", None),
                 ("PUT", "/v1/groups/banks", {"actors": [key]}),
                 ("POST", "/v1/payloads", {"content": "AA==", "holders": [key]}),
                 ("GET", f"/v1/changes?only=evm/main/{in_url}", None),

@@ -113,8 +113,8 @@ class PastedKeys(Case):
                 settings = json.dumps({"instances": [{"access": {"regulators": {key: {}}}}]})
                 removal = [{"action": "remove_member", "id": key}]
                 for function, arguments, options in (
-                    (client.put_private_message, (1, "text", [key]), {}),
-                    (client.get_private_message, (1,), {"author": key}),
+                    (client.put_message, (1, "text"), {"readers": [key]}),
+                    (client.get_message, (1,), {"author": key}),
                     (client.put_group, ("banks", [key]), {}),
                     (client.put_group, ("banks", key), {}),
                     (client.create_payload, ("text", [key]), {}),
@@ -174,34 +174,36 @@ class Data(Case):
     def test_messages_keep_their_keys_and_bytes(self):
         for key, content, text in [(2**64 - 1, "\ufeffgrüße".encode(), "\ufeffgrüße"), (2**64 - 2, b"\xff\0", None)]:
             txid = participant.put_message(key, text or content)
-            message = first.get_message(key)
+            message = participant.get_message(key)
             self.assertEqual((message.content, message.text), (content, text))
             self.assertEqual(participant.get_transaction(txid).status, "Committed")
             receipt = participant.get_receipt(txid)
-            self.assertEqual(Service(first.get_service()).verify(receipt, claims.message(key, content)), txid)
+            digest = claims.message(key, content, author=author)
+            self.assertEqual(Service(first.get_service()).verify(receipt, digest), txid)
         for key in [-1, 2**64, 1.0, True, "1"]:
             self.refuses("ArgumentNotValid", participant.get_message, key)
 
-    def test_private_messages_reach_their_readers(self):
-        txid = participant.put_private_message(2, "price", ["group:buyers"])
-        self.assertEqual(self.refuses("KeyNotFound", first.get_private_message, 2, author=author).status, 404)
+    def test_messages_reach_only_their_readers(self):
+        participant.put_message(2, "own")
+        self.refuses("KeyNotFound", first.get_message, 2, author=author)
+        txid = participant.put_message(2, "price", readers=["group:buyers"])
+        self.assertEqual(self.refuses("KeyNotFound", first.get_message, 2, author=author).status, 404)
         participant.put_group("buyers", [reader])
-        self.assertEqual(first.get_private_message(2, author=author).text, "price")
+        self.assertEqual(first.get_message(2, author=author).text, "price")
         service, receipt = Service(first.get_service()), participant.get_receipt(txid)
-        self.assertEqual(service.verify(receipt, claims.private_message(author, 2, "price")), txid)
-        for wrong in [claims.private_message(reader, 2, "price"), claims.message(2, "price")]:
+        self.assertEqual(service.verify(receipt, claims.message(2, "price", author=author)), txid)
+        for wrong in [claims.message(2, "price", author=reader), claims.message(2, "price")]:
             self.refuses("OtherClaims", service.verify, receipt, wrong)
 
     def test_deletions_are_proven(self):
-        service = Service(first.get_service())
-        participant.put_message(112, "wrong")
-        participant.put_private_message(112, "wrong", [reader])
-        self.refuses("KeyNotFound", first.delete_private_message, 112)
-        service.verify(first.get_receipt(first.delete_message(112)), claims.deletion(112))
-        receipt = participant.get_receipt(participant.delete_private_message(112))
-        service.verify(receipt, claims.private_deletion(author, 112))
-        self.refuses("KeyNotFound", first.get_message, 112)
-        self.refuses("KeyNotFound", participant.get_private_message, 112)
+        participant.put_message(112, "wrong", readers=[reader])
+        self.refuses("KeyNotFound", first.delete_message, 112)
+        for method in [participant.get_message, participant.delete_message]:
+            self.refuses("KeyNotFound", method, 112, shared=True)
+        self.assertEqual(participant.get_message(112, shared=False).text, "wrong")
+        receipt = participant.get_receipt(participant.delete_message(112))
+        Service(first.get_service()).verify(receipt, claims.deletion(112, author=author))
+        self.refuses("KeyNotFound", participant.get_message, 112)
 
     def test_payloads_are_stored_proven_and_deleted(self):
         content, holders = os.urandom(100_000), sorted([reader, second.get_constitution().actor], reverse=True)
@@ -453,7 +455,7 @@ class Receipts(Case):
     @classmethod
     def setUpClass(cls):
         cls.txid = participant.put_message(4, "sold")
-        cls.receipt, cls.claims = participant.get_receipt(cls.txid), claims.message(4, "sold")
+        cls.receipt, cls.claims = participant.get_receipt(cls.txid), claims.message(4, "sold", author=author)
         cls.service = Service(SERVICE_PEM)
 
     def test_any_form_of_the_pem_verifies(self):
@@ -469,7 +471,7 @@ class Receipts(Case):
         def write(key):
             txid = participant.put_message(key, "together")
             receipt = participant.get_receipt(txid)
-            self.assertEqual(self.service.verify(receipt, claims.message(key, "together")), txid)
+            self.assertEqual(self.service.verify(receipt, claims.message(key, "together", author=author)), txid)
             return len(receipt)
 
         # Writes share a block only by chance. A block of two adds a step of 36 bytes to each path.
@@ -478,7 +480,7 @@ class Receipts(Case):
             self.assertTrue(any(size >= len(self.receipt) + 36 for size in longest))
 
     def test_other_content_or_another_network_is_refused(self):
-        for wrong in [claims.message(4, "sole"), claims.message(5, "sold"), b""]:
+        for wrong in [claims.message(4, "sole", author=author), claims.message(5, "sold", author=author), b""]:
             self.refuses("OtherClaims", self.service.verify, self.receipt, wrong)
         self.refuses("OtherService", Service((FIXTURES / "other.crt").read_text()).verify, self.receipt, self.claims)
 
@@ -590,5 +592,6 @@ class Rotation(Case):
             time.sleep(0.1)
         later, service = participant.put_message(6, "after"), Service(participant.get_service())
         for txid, message in [(earlier, "before"), (later, "after")]:
-            self.assertEqual(service.verify(participant.get_receipt(txid), claims.message(6, message)), txid)
+            digest = claims.message(6, message, author=author)
+            self.assertEqual(service.verify(participant.get_receipt(txid), digest), txid)
         self.refuses("OtherService", Service(SERVICE_PEM).verify, participant.get_receipt(later), None)

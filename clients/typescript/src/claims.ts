@@ -7,23 +7,15 @@
 import { ofAdapter } from "./adapter.js";
 import { type Bytes, type Content, digestBytes, type Key, sha256, toHex, u64Bytes } from "./bytes.js";
 
-/** The message `content` was written at `key`. */
-export async function message(key: Key, content: Content): Promise<Bytes> {
-  return ofAdapter("log", "synod log message v1", u64Bytes(key, "big"), content);
-}
-
-/** `author` wrote the private message `content` at `key`. */
-export async function privateMessage(author: string, key: Key, content: Content): Promise<Bytes> {
+/** The actor with the ID `author` wrote `content` at `key`. Only an older network's shared message has no author. */
+export async function message(key: Key, content: Content, { author }: { author?: string } = {}): Promise<Bytes> {
+  if (author === undefined) return ofAdapter("log", "synod log message v1", u64Bytes(key, "big"), content);
   return ofAdapter("log", "synod log private message v1", digestBytes(author), u64Bytes(key, "big"), content);
 }
 
-/** The message at `key` was deleted. */
-export async function deletion(key: Key): Promise<Bytes> {
-  return ofAdapter("log", "synod log deletion v1", u64Bytes(key, "big"));
-}
-
-/** `author` deleted its private message at `key`. */
-export async function privateDeletion(author: string, key: Key): Promise<Bytes> {
+/** The message at `key` was deleted. `author` is as for `message`. */
+export async function deletion(key: Key, { author }: { author?: string } = {}): Promise<Bytes> {
+  if (author === undefined) return ofAdapter("log", "synod log deletion v1", u64Bytes(key, "big"));
   return ofAdapter("log", "synod log private deletion v1", digestBytes(author), u64Bytes(key, "big"));
 }
 

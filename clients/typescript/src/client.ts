@@ -18,6 +18,19 @@ export interface WriteOptions {
   requestId?: string;
 }
 
+export interface MessageOptions extends WriteOptions {
+  /**
+   * Who may read the message besides its author: names or IDs of actors, `group:NAME` or `everyone`.
+   * Without this list, a network from before revision 2 of the log shares the message with all actors.
+   */
+  readers?: string[];
+}
+
+export interface SharedOption {
+  /** In an older network: true for the message that all actors share, and false for that of the gateway's actor. */
+  shared?: boolean;
+}
+
 export interface PayloadOptions extends WriteOptions {
   /** When the network deletes the payload, in microseconds since 1970. By default never. */
   expiresAt?: number;
@@ -64,41 +77,24 @@ export class Client {
 
   // The log
 
-  /** Writes a message of up to 64 KiB that all actors can read. Returns the ID of the committed transaction. */
-  async putMessage(key: Key, message: Content, options: WriteOptions = {}): Promise<string> {
+  /** Writes a message of up to 64 KiB. Each author has its own keys. Returns the ID of the committed transaction. */
+  async putMessage(key: Key, message: Content, options: MessageOptions = {}): Promise<string> {
+    await this.#guard.checkActors(options.readers);
+    const body = { ...encoded(message), readers: options.readers };
     const query = await this.#once(options);
-    return (await this.#http.call<"put_message">("PUT", `log/${u64(key)}`, query, encoded(message))).txid;
+    return (await this.#http.call<"put_message">("PUT", `log/${u64(key)}`, query, body)).txid;
   }
 
-  /** Reads the latest message at a key. */
-  async getMessage(key: Key): Promise<Message> {
-    return decoded(await this.#http.call<"get_message">("GET", `log/${u64(key)}`));
-  }
-
-  /** Deletes a message from the state. Old blocks and backups keep it. Returns the ID of the committed transaction. */
-  async deleteMessage(key: Key, options: WriteOptions = {}): Promise<string> {
-    const query = await this.#once(options);
-    return (await this.#http.call<"delete_message">("DELETE", `log/${u64(key)}`, query)).txid;
-  }
-
-  /** Writes a message for `readers`: names or IDs of actors, `group:NAME` or `everyone`. Each author has its own keys. */
-  async putPrivateMessage(key: Key, message: Content, readers: string[], options: WriteOptions = {}): Promise<string> {
-    await this.#guard.checkActors(readers);
-    const body = { ...encoded(message), readers };
-    const query = await this.#once(options);
-    return (await this.#http.call<"put_private_message">("PUT", `private-log/${u64(key)}`, query, body)).txid;
-  }
-
-  /** Reads a private message, by default of the gateway's actor. */
-  async getPrivateMessage(key: Key, query: { author?: string } = {}): Promise<Message> {
+  /** Reads the latest message of `author` at a key, by default that of the gateway's actor. */
+  async getMessage(key: Key, query: { author?: string } & SharedOption = {}): Promise<Message> {
     await this.#guard.checkActors(query.author);
-    return decoded(await this.#http.call<"get_private_message">("GET", `private-log/${u64(key)}`, query));
+    return decoded(await this.#http.call<"get_message">("GET", `log/${u64(key)}`, query));
   }
 
-  /** Like `deleteMessage`, for a private message of the gateway's actor. */
-  async deletePrivateMessage(key: Key, options: WriteOptions = {}): Promise<string> {
-    const query = await this.#once(options);
-    return (await this.#http.call<"delete_private_message">("DELETE", `private-log/${u64(key)}`, query)).txid;
+  /** Deletes a message of the gateway's actor from the state. Old blocks and backups keep it. Returns the ID of the transaction. */
+  async deleteMessage(key: Key, options: WriteOptions & SharedOption = {}): Promise<string> {
+    const query = { ...(await this.#once(options)), shared: options.shared };
+    return (await this.#http.call<"delete_message">("DELETE", `log/${u64(key)}`, query)).txid;
   }
 
   /** Replaces a group of readers. */

@@ -81,35 +81,36 @@ test("messages keep their keys and bytes", async () => {
   const rows = [[2n ** 64n - 1n, Buffer.from("\ufeffgrüße"), "\ufeffgrüße"], [2n ** 64n - 2n, Buffer.of(255, 0), null]];
   for (const [key, content, text] of rows) {
     const txid = await participant.putMessage(key, text ?? content);
-    const message = await first.getMessage(key);
+    const message = await participant.getMessage(key);
     assert.deepEqual([Buffer.from(message.content), message.text], [content, text]);
     assert.equal((await participant.getTransaction(txid)).status, "Committed");
-    assert.equal(await service.verify(await participant.getReceipt(txid), claims.message(key, content)), txid);
+    assert.equal(await service.verify(await participant.getReceipt(txid), claims.message(key, content, { author })), txid);
   }
   for (const key of [-1, 2 ** 53, 2n ** 64n, 1.5, "1"]) await refuses("ArgumentNotValid", participant.getMessage(key));
   await refuses("ArgumentNotValid", first.dryRun({ actions: [{ action: "set_state_quota", bytes: 2 ** 60 }] }));
 });
 
-test("private messages reach their readers", async () => {
-  const txid = await participant.putPrivateMessage(2, "price", ["group:buyers"]);
-  assert.equal((await refuses("KeyNotFound", first.getPrivateMessage(2, { author }))).status, 404);
+test("messages reach only their readers", async () => {
+  await participant.putMessage(2, "own");
+  await refuses("KeyNotFound", first.getMessage(2, { author }));
+  const txid = await participant.putMessage(2, "price", { readers: ["group:buyers"] });
+  assert.equal((await refuses("KeyNotFound", first.getMessage(2, { author }))).status, 404);
   await participant.putGroup("buyers", [reader]);
-  assert.equal((await first.getPrivateMessage(2, { author })).text, "price");
+  assert.equal((await first.getMessage(2, { author })).text, "price");
   const receipt = await participant.getReceipt(txid);
-  assert.equal(await service.verify(receipt, claims.privateMessage(author, 2, "price")), txid);
-  await refuses("OtherClaims", service.verify(receipt, claims.privateMessage(reader, 2, "price")));
+  assert.equal(await service.verify(receipt, claims.message(2, "price", { author })), txid);
+  await refuses("OtherClaims", service.verify(receipt, claims.message(2, "price", { author: reader })));
   await refuses("OtherClaims", service.verify(receipt, claims.message(2, "price")));
 });
 
 test("deletions are proven", async () => {
-  await participant.putMessage(112, "wrong");
-  await participant.putPrivateMessage(112, "wrong", [reader]);
-  await refuses("KeyNotFound", first.deletePrivateMessage(112));
-  await service.verify(await first.getReceipt(await first.deleteMessage(112)), claims.deletion(112));
-  const txid = await participant.deletePrivateMessage(112);
-  await service.verify(await participant.getReceipt(txid), claims.privateDeletion(author, 112));
-  await refuses("KeyNotFound", first.getMessage(112));
-  await refuses("KeyNotFound", participant.getPrivateMessage(112));
+  await participant.putMessage(112, "wrong", { readers: [reader] });
+  await refuses("KeyNotFound", first.deleteMessage(112));
+  await refuses("KeyNotFound", participant.getMessage(112, { shared: true }));
+  await refuses("KeyNotFound", participant.deleteMessage(112, { shared: true }));
+  const txid = await participant.deleteMessage(112);
+  await service.verify(await participant.getReceipt(txid), claims.deletion(112, { author }));
+  await refuses("KeyNotFound", participant.getMessage(112));
 });
 
 test("payloads are stored, proven and deleted", async () => {
@@ -287,7 +288,7 @@ test("members vote with their key or the gateway's", async () => {
 test("the feed waits for a message, and keeps its key", async () => {
   const { next } = await second.readChanges({ after: "now" });
   const waiting = second.readChanges({ after: next, only: ["log", "payloads"], wait: 25 });
-  await first.putMessage(2n ** 64n - 2n, "shipped");
+  await first.putMessage(2n ** 64n - 2n, "shipped", { readers: ["everyone"] });
   const [{ kind, data }] = (await waiting).changes;
   assert.deepEqual([kind, data.key, data.message], ["log", "18446744073709551614", "shipped"]);
 });
@@ -334,8 +335,8 @@ test("a key in place of an actor is neither sent nor repeated", async (t) => {
   for (const key of [digits, digits.toUpperCase(), `0x${digits}`, ` ${digits}\n`, pem, "zebra walrus ".repeat(6)]) {
     const settings = JSON.stringify({ instances: [{ access: { regulators: { [key]: {} } } }] });
     for (const call of [
-      () => client.putPrivateMessage(1, "text", [key]),
-      () => client.getPrivateMessage(1, { author: key }),
+      () => client.putMessage(1, "text", { readers: [key] }),
+      () => client.getMessage(1, { author: key }),
       () => client.putGroup("banks", [key]),
       () => client.createPayload("text", [key]),
       () => client.createBitcoinAddress(key),
@@ -385,7 +386,7 @@ test("the bytes to sign come from the statement", async (t) => {
 });
 
 test("any form of the PEM verifies", async () => {
-  const digest = await claims.message(4, "sold");
+  const digest = await claims.message(4, "sold", { author });
   for (const pem of [SERVICE_PEM, await participant.getService()]) {
     const windows = `\ufeff${pem.replaceAll("\n", "\r\n")}`;
     for (const form of [pem, windows, Buffer.from(windows)]) {
@@ -403,7 +404,7 @@ test("paths through a block verify", async () => {
   const write = async (_, key) => {
     const txid = await participant.putMessage(100 + key, "together");
     const receipt = await participant.getReceipt(txid);
-    assert.equal(await service.verify(receipt, claims.message(100 + key, "together")), txid);
+    assert.equal(await service.verify(receipt, claims.message(100 + key, "together", { author })), txid);
     return receipt.length;
   };
   // Writes share a block only by chance. A block of two adds a step of 36 bytes to each path.
@@ -413,7 +414,7 @@ test("paths through a block verify", async () => {
 });
 
 test("other content or another network is refused", async () => {
-  for (const wrong of [claims.message(4, "sole"), claims.message(5, "sold"), new Uint8Array()]) {
+  for (const wrong of [claims.message(4, "sole", { author }), claims.message(5, "sold", { author }), new Uint8Array()]) {
     await refuses("OtherClaims", service.verify(receipt, wrong));
   }
   await refuses("ArgumentNotValid", service.verify(receipt));
@@ -501,7 +502,8 @@ test("a browser writes, votes and verifies", async (t) => {
     const { Client, claims, pemSigner, Service } = await import("@synod/client");
     const client = new Client(gateway);
     const txid = await client.putMessage(5, "from a page");
-    const proven = await (await Service.fromPem(pem)).verify(await client.getReceipt(txid), claims.message(5, "from a page"));
+    const digest = claims.message(5, "from a page", { author: (await client.getConstitution()).actor });
+    const proven = await (await Service.fromPem(pem)).verify(await client.getReceipt(txid), digest);
     return [proven === txid, (await client.vote(ballot, await pemSigner(...keys))).status];
   };
   assert.deepEqual(await page.evaluate(inPage, [MEMBER_1_URL, SERVICE_PEM, keys, await propose()]), [true, "Open"]);
@@ -514,7 +516,7 @@ test("receipts of both keys verify after a rotation", async () => {
   while ((await participant.getService()) === pem && Date.now() < deadline) await setTimeout(100);
   const txid = await participant.putMessage(6, "after");
   const [rotated, later] = [await Service.fromPem(await participant.getService()), await participant.getReceipt(txid)];
-  assert.equal(await rotated.verify(receipt, claims.message(4, "sold")), sold);
-  assert.equal(await rotated.verify(later, claims.message(6, "after")), txid);
+  assert.equal(await rotated.verify(receipt, claims.message(4, "sold", { author })), sold);
+  assert.equal(await rotated.verify(later, claims.message(6, "after", { author })), txid);
   await refuses("OtherService", service.verify(later, null));
 });

@@ -18,6 +18,7 @@ EXPLAINED = {
     "with the encoding base64, a message must be base64": r"400 RequestNotValid: expected base64",
     "JSON Schema counts 1.0 as an integer, and the gateway does not": r"400 RequestNotValid: .*floating point",
     "cursors come from the network, and filters name its parts": r"400 QueryNotValid: |409 Cursor",
+    "two parameters exclude each other": r"400 RequestNotValid: a shared message has no author",
     "the content of a deleted payload is gone": r"410 PayloadDeleted: ",
     "a name must be that of an actor or a group": (
         r"400 RequestNotValid: (there is no actor |.* does not match ..a-z0-9-)"

@@ -100,8 +100,8 @@ def printed(member):
 
 
 def write_messages(key, written):
-    writer.put_message(key, f"public {key}")
-    writer.put_private_message(key, f"private {key}", ["member-1"])
+    writer.put_message(key, f"public {key}", readers=["everyone"])
+    writer.put_message(key + 1, f"private {key}", readers=["member-1"])
     written += [f"public {key}", f"private {key}"]
 
 
@@ -196,7 +196,7 @@ def main():
     assert printed("member-3") == [change for change in written if not change.startswith(("private", "payload"))]
 
     recover()
-    shell("synod log get --key 0")
+    shell("synod log get --key 0 --author member-2")
     start_gateway(port)
     # The cursor stays lost when the recovered ledger has grown beyond it.
     for line in ["true", f"synod bench log --transactions {2 * len(written)}"]:

@@ -239,14 +239,14 @@ async function checkPayments(sandbox, [buyer, seller]) {
 
 async function checkNames([author, reader]) {
   const send = (method, path, body) => fetch(`${author.url}/v1/${path}`, { method, body: JSON.stringify(body) });
-  const read = (key) => fetch(`${reader.url}/v1/private-log/${key}?author=participant-1`);
+  const read = (key) => fetch(`${reader.url}/v1/log/${key}?author=participant-1`);
   assert.equal((await send("PUT", "groups/sellers", { actors: ["member-2"] })).status, 200);
   for (const [key, [name, status]] of [["member-2", 200], ["group:sellers", 200], ["member-3", 404]].entries()) {
-    assert.equal((await send("PUT", `private-log/${key}`, { message: "price", readers: [name] })).status, 200, name);
+    assert.equal((await send("PUT", `log/${key}`, { message: "price", readers: [name] })).status, 200, name);
     assert.equal((await read(key)).status, status, name);
   }
   for (const name of ["member-9", "group:a,everyone", "member-2,everyone"]) {
-    const refused = await send("PUT", "private-log/9", { message: "price", readers: [name] });
+    const refused = await send("PUT", "log/9", { message: "price", readers: [name] });
     assert.equal((await refused.json()).error.code, "RequestNotValid", name);
   }
   const { actor } = await (await fetch(`${reader.url}/v1/constitution`)).json();

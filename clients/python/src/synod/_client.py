@@ -68,38 +68,37 @@ class Client:
 
     # The log
 
-    def put_message(self, key: int, message: str | bytes, *, request_id: str | None = None) -> str:
-        """Writes a message of up to 64 KiB that all actors can read. Returns the ID of the committed transaction."""
-        return self._write(f"log/{u64(key)}", {"message": to_base64(message), "encoding": "base64"}, request_id)
-
-    def get_message(self, key: int) -> models.Message:
-        """Reads the latest message at a key."""
-        return self._http.call(_EncodedMessage, "GET", f"log/{u64(key)}").decode()
-
-    def delete_message(self, key: int, *, request_id: str | None = None) -> str:
-        """Deletes a message from the state. Old blocks and backups keep it. Returns the ID of the transaction."""
-        return self._http.call(str, "DELETE", f"log/{u64(key)}", field="txid", request_id=self._once(request_id))
-
-    def put_private_message(
-        self, key: int, message: str | bytes, readers: Iterable[str], *, request_id: str | None = None
+    def put_message(
+        self, key: int, message: str | bytes, *, readers: Iterable[str] | None = None, request_id: str | None = None
     ) -> str:
-        """Writes a message for `readers`: names or IDs of actors, `group:NAME` or `everyone`.
+        """Writes a message of up to 64 KiB. Returns the ID of the committed transaction.
 
-        Each author has its own keys.
+        Each author has its own keys. Only the author reads the message, and its `readers`: names or IDs of actors,
+        `group:NAME` or `everyone`. Without `readers`, a network from before revision 2 of the log shares it with all.
         """
-        body = {"message": to_base64(message), "encoding": "base64", "readers": list(readers)}
-        self._guard.check_actors(body["readers"])
-        return self._write(f"private-log/{u64(key)}", body, request_id)
+        body: dict[str, object] = {"message": to_base64(message), "encoding": "base64"}
+        if readers is not None:
+            body["readers"] = list(readers)
+            self._guard.check_actors(body["readers"])
+        return self._write(f"log/{u64(key)}", body, request_id)
 
-    def get_private_message(self, key: int, *, author: str | None = None) -> models.Message:
-        """Reads a private message, by default of the gateway's actor."""
+    def get_message(self, key: int, *, author: str | None = None, shared: bool | None = None) -> models.Message:
+        """Reads the latest message of `author` at a key, by default that of the gateway's actor.
+
+        In an older network, `shared` chooses between the message that all actors share and the actor's own.
+        """
         self._guard.check_actors(author)
-        return self._http.call(_EncodedMessage, "GET", f"private-log/{u64(key)}", author=author).decode()
+        path = f"log/{u64(key)}"
+        return self._http.call(_EncodedMessage, "GET", path, author=author, shared=_choice(shared)).decode()
 
-    def delete_private_message(self, key: int, *, request_id: str | None = None) -> str:
-        """Like `delete_message`, for a private message of the gateway's actor."""
+    def delete_message(self, key: int, *, shared: bool | None = None, request_id: str | None = None) -> str:
+        """Deletes a message of the gateway's actor from the state. Returns the ID of the transaction.
+
+        Old blocks and backups keep the message. `shared` is as for `get_message`.
+        """
+        path = f"log/{u64(key)}"
         request_id = self._once(request_id)
-        return self._http.call(str, "DELETE", f"private-log/{u64(key)}", field="txid", request_id=request_id)
+        return self._http.call(str, "DELETE", path, field="txid", shared=_choice(shared), request_id=request_id)
 
     def put_group(self, name: str, actors: Iterable[str], *, request_id: str | None = None) -> str:
         """Replaces a group of readers."""
@@ -428,6 +427,12 @@ class _Receipt:
 def _flag(is_set: bool) -> str | None:
     """An unset flag is left out, because an earlier gateway refuses parameters that it does not know."""
     return "true" if is_set else None
+
+
+def _choice(value: bool | None) -> str | None:
+    if value is None:
+        return None
+    return "true" if value else "false"
 
 
 def _ethereum_path(instance: str, hash: str) -> str:

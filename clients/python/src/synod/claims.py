@@ -14,29 +14,21 @@ __all__ = [
     "message",
     "payload",
     "payload_digest",
-    "private_deletion",
-    "private_message",
 ]
 
 
-def message(key: int, content: str | bytes) -> bytes:
-    """The message `content` was written at `key`."""
-    return _of_adapter("log", b"synod log message v1", u64(key).to_bytes(8, "big"), to_bytes(content))
+def message(key: int, content: str | bytes, *, author: str | None = None) -> bytes:
+    """The actor with the ID `author` wrote `content` at `key`. Only an older network's shared message has no author."""
+    fields = u64(key).to_bytes(8, "big"), to_bytes(content)
+    if author is None:
+        return _of_adapter("log", b"synod log message v1", *fields)
+    return _of_adapter("log", b"synod log private message v1", digest_bytes(author), *fields)
 
 
-def private_message(author: str, key: int, content: str | bytes) -> bytes:
-    """`author` wrote the private message `content` at `key`."""
-    fields = digest_bytes(author), u64(key).to_bytes(8, "big"), to_bytes(content)
-    return _of_adapter("log", b"synod log private message v1", *fields)
-
-
-def deletion(key: int) -> bytes:
-    """The message at `key` was deleted."""
-    return _of_adapter("log", b"synod log deletion v1", u64(key).to_bytes(8, "big"))
-
-
-def private_deletion(author: str, key: int) -> bytes:
-    """`author` deleted its private message at `key`."""
+def deletion(key: int, *, author: str | None = None) -> bytes:
+    """The message at `key` was deleted. `author` is as for `message`."""
+    if author is None:
+        return _of_adapter("log", b"synod log deletion v1", u64(key).to_bytes(8, "big"))
     return _of_adapter("log", b"synod log private deletion v1", digest_bytes(author), u64(key).to_bytes(8, "big"))
 
 

@@ -6,43 +6,39 @@ use synod_kv::State;
 use synod_types::ActorId;
 use synod_worker::feed::Page;
 
-use crate::deletion::{PRIVATE_TOMBSTONES, TOMBSTONES};
+use crate::deletion::{TOMBSTONES, TOMBSTONES_WITH_READERS};
 use crate::former_readers::{REPLACED_LISTS, could_read};
-use crate::{MESSAGES, NAME, private};
+use crate::{NAME, legacy, messages};
 
 /// Adds the messages that `reader` may read, each at its latest write, and the deletions of such messages.
 pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
-    for (seqno, key) in MESSAGES.writes_in(state, page.range()) {
-        if !page.covers(seqno) {
-            break;
-        }
-        if let Ok(Some(message)) = MESSAGES.get(state, &key) {
-            page.add(seqno, NAME, &change(None, key, message.as_slice()));
-        }
-    }
-    for (seqno, key) in TOMBSTONES.writes_in(state, page.range()) {
-        if !page.covers(seqno) {
-            break;
-        }
-        page.add(seqno, NAME, &deletion(None, key));
-    }
-    let written = private::MESSAGES.writes_in(state, page.range());
-    let deleted = PRIVATE_TOMBSTONES.writes_in(state, page.range());
+    add_shared_messages(state, page);
+    let written = messages::MESSAGES.writes_in(state, page.range());
+    let deleted = TOMBSTONES.writes_in(state, page.range());
+    let deleted_with_readers = TOMBSTONES_WITH_READERS.writes_in(state, page.range());
     let replaced = REPLACED_LISTS.writes_in(state, page.range());
-    let add_private = || {
+    let add_readable = || {
         for (seqno, (author, key)) in written {
             if !page.covers(seqno) {
                 break;
             }
-            if let Some(message) = private::get(state, reader, author, key) {
+            if let Some(message) = messages::get(state, reader, author, key) {
                 page.add(seqno, NAME, &change(Some(author), key, &message));
             }
         }
-        for (seqno, tombstone @ (author, key, _)) in deleted {
+        for (seqno, (author, key)) in deleted {
             if !page.covers(seqno) {
                 break;
             }
-            if let Ok(Some(readers)) = PRIVATE_TOMBSTONES.get(state, &tombstone)
+            if author == reader {
+                page.add(seqno, NAME, &deletion(Some(author), key));
+            }
+        }
+        for (seqno, tombstone @ (author, key, _)) in deleted_with_readers {
+            if !page.covers(seqno) {
+                break;
+            }
+            if let Ok(Some(readers)) = TOMBSTONES_WITH_READERS.get(state, &tombstone)
                 && could_read(state, reader, &tombstone, &readers)
             {
                 page.add(seqno, NAME, &deletion(Some(author), key));
@@ -54,13 +50,31 @@ pub fn add_messages(state: &State, reader: ActorId, page: &mut Page) {
             }
             if let Ok(Some(readers)) = REPLACED_LISTS.get(state, &list)
                 && could_read(state, reader, &list, &readers)
-                && private::get(state, reader, author, key).is_none()
+                && messages::get(state, reader, author, key).is_none()
             {
                 page.add(seqno, NAME, &deletion(Some(author), key));
             }
         }
     };
-    state.budget().padded(add_private, |()| false).expect("each adapter has a whole budget");
+    state.budget().padded(add_readable, |()| false).expect("each adapter has a whole budget");
+}
+
+/// Shared messages have no author.
+fn add_shared_messages(state: &State, page: &mut Page) {
+    for (seqno, key) in legacy::MESSAGES.writes_in(state, page.range()) {
+        if !page.covers(seqno) {
+            break;
+        }
+        if let Some(message) = legacy::get(state, key) {
+            page.add(seqno, NAME, &change(None, key, &message));
+        }
+    }
+    for (seqno, key) in legacy::TOMBSTONES.writes_in(state, page.range()) {
+        if !page.covers(seqno) {
+            break;
+        }
+        page.add(seqno, NAME, &deletion(None, key));
+    }
 }
 
 /// The key is a text, because JavaScript would round it.

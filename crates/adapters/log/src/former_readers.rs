@@ -1,4 +1,4 @@
-//! Actors that could once read a private message may have a copy of it. From revision 2 on, they learn when to drop that copy.
+//! Actors that could once read a message may have a copy of it. From revision 2 on, they learn when to drop that copy.
 //!
 //! - A write that removes readers from the list leaves the old list behind. The feed shows it to them as a deletion.
 //! - An actor that has left a group learns of the deletion of each message that listed the group before it left. It learns nothing of
@@ -10,7 +10,7 @@ use synod_crypto::sha256;
 use synod_kv::{KeyCodec, Map, State, Tx, Value};
 use synod_types::{ActorId, Digest};
 
-use crate::private;
+use crate::messages;
 
 /// A message's author and key, and the digest of one of its lists of readers.
 pub type ListKey = (ActorId, u64, Digest);
@@ -32,13 +32,16 @@ pub fn list_key(author: ActorId, key: u64, readers: &[u8]) -> ListKey {
 /// Notes that a message is about to be written for these `readers`.
 pub fn before_put(tx: &mut Tx<'_>, author: ActorId, key: u64, readers: &str) {
     let listed: BTreeSet<&str> = items(readers.as_bytes()).collect();
-    if let Some(old) = private::readers(tx, author, key)
+    if let Some(old) = messages::readers(tx, author, key)
         && items(old.as_slice()).any(|reader| !listed.contains(reader))
     {
         REPLACED_LISTS.put(tx, &list_key(author, key, old.as_slice()), &old);
     }
+    if groups(readers.as_bytes()).next().is_none() {
+        return;
+    }
     let list = list_key(author, key, readers.as_bytes());
-    if groups(readers.as_bytes()).next().is_some() && !LISTS_WITH_GROUPS.has(tx, &list) {
+    if !LISTS_WITH_GROUPS.has(tx, &list) {
         LISTS_WITH_GROUPS.put(tx, &list, &true);
     }
 }
@@ -46,7 +49,7 @@ pub fn before_put(tx: &mut Tx<'_>, author: ActorId, key: u64, readers: &str) {
 /// Notes that a group is about to get these `actors`, a list with commas.
 pub fn before_set_group(tx: &mut Tx<'_>, owner: ActorId, name: &str, actors: &[u8]) {
     let staying: BTreeSet<ActorId> = items(actors).filter_map(ActorId::from_hex).collect();
-    for actor in private::group_actors(tx, owner, name) {
+    for actor in messages::group_actors(tx, owner, name) {
         if !staying.contains(&actor) {
             DEPARTURES.put(tx, &(owner, sha256(&[name.as_bytes()]), actor), &true);
         }
@@ -56,7 +59,7 @@ pub fn before_set_group(tx: &mut Tx<'_>, owner: ActorId, name: &str, actors: &[u
 /// Whether `reader` is among the `readers` of this `list`, or has left one of their groups while the message had that list.
 pub fn could_read(state: &State, reader: ActorId, list: &ListKey, readers: &Value) -> bool {
     let (author, ..) = *list;
-    if private::is_reader(state, reader, author, readers) {
+    if messages::is_reader(state, reader, author, readers) {
         return true;
     }
     // A list from before revision 2 has no entry, and is older than every departure.

@@ -9,7 +9,7 @@ use synod_worker::{
 };
 
 use crate::call::LogCall;
-use crate::{MESSAGE_BYTES_MAX, MESSAGES, NAME, Refusal, feed, private, write};
+use crate::{MESSAGE_BYTES_MAX, NAME, Refusal, execution, feed, legacy, messages, settings};
 
 /// The stateless part.
 pub struct LogFrontend;
@@ -26,7 +26,7 @@ impl Frontend for LogFrontend {
 
     fn speculate(&self, state: &State, context: &SpeculationContext, input: &[u8]) -> Option<Speculation> {
         let mut tx = Tx::recording(state);
-        let reply = Some(write(&mut tx, context.actor, LogCall::decode(input))).filter(|reply| reply.writes)?;
+        let reply = execution::write(&mut tx, context.actor, LogCall::decode(input)?).ok()?;
         Speculation::new(tx, reply)
     }
 
@@ -36,50 +36,71 @@ impl Frontend for LogFrontend {
         Ok(())
     }
 
-    /// A query is a key, followed by the author if the message is private.
     fn read(&self, state: &State, actor: &ActorFacts, query: &[u8]) -> Reply {
-        let Some((key, author)) = query.split_first_chunk() else { return Refusal::CallMalformed.reply() };
-        let key = u64::from_be_bytes(*key);
-        let reply = |message| match message {
-            Some(message) => Reply::new(200, ContentType::Binary, message),
-            None => Refusal::KeyNotFound.reply(),
-        };
-        if author.is_empty() {
-            // All stored values are valid messages.
-            return reply(MESSAGES.get(state, &key).ok().flatten().map(|message| message.to_bytes()));
+        match read(state, actor.id, query) {
+            Ok(message) => Reply::new(200, ContentType::Binary, message),
+            Err(refusal) => refusal.reply(),
         }
-        let Ok(author) = author.try_into().map(ActorId) else { return Refusal::CallMalformed.reply() };
-        let found = state.budget().padded(|| private::get(state, actor.id, author, key), Option::is_some);
-        // Without a budget for padding, the node repeats the read on another thread.
-        reply(found.ok().flatten())
     }
 }
+
+/// A query is a key. An author or [`SHARED`] follows, if the request names one.
+fn read(state: &State, reader: ActorId, query: &[u8]) -> Result<Bytes, Refusal> {
+    let (key, owner) = query.split_first_chunk().ok_or(Refusal::CallMalformed)?;
+    let key = u64::from_be_bytes(*key);
+    match owner {
+        // Nothing is hidden from an author, so this needs no padding.
+        [] if settings::has_revision_2(state) => {
+            messages::get(state, reader, reader, key).ok_or_else(|| legacy::absence(state, key))
+        }
+        [] | [SHARED] => legacy::get(state, key).ok_or(Refusal::KeyNotFound),
+        author => {
+            let Ok(author) = author.try_into().map(ActorId) else { return Err(Refusal::CallMalformed) };
+            let found = state.budget().padded(|| messages::get(state, reader, author, key), Option::is_some);
+            // Without a budget for padding, the node repeats the read on another thread.
+            found.ok().flatten().ok_or(Refusal::KeyNotFound)
+        }
+    }
+}
+
+/// Ends the query for a [shared message](legacy).
+const SHARED: u8 = 0;
 
 fn plan(actor: ActorId, request: &Request<'_>) -> Result<Plan, Refusal> {
     let body = || Some(request.body).filter(|body| body.len() <= MESSAGE_BYTES_MAX).ok_or(Refusal::MessageTooLarge);
     let plan = match (request.path.split_once('/'), request.method) {
-        (Some(("private", segment)), Method::Get) => {
-            let author = parameter(request, "author=")?.map_or(Some(actor), ActorId::from_hex);
-            let author = author.ok_or(Refusal::QueryInvalid)?;
-            Plan::Read([&key(segment)?.to_be_bytes()[..], &author.0].concat().into())
-        }
+        (None, Method::Get) => match author(request)? {
+            Some(author) => query(request.path, &author.0)?,
+            None => query(request.path, &[])?,
+        },
+        (None, Method::Put) => match parameter(request, "readers=")? {
+            Some(readers) => execute(LogCall::PutForReaders { key: key(request.path)?, readers, message: body()? }),
+            None => execute(LogCall::Put { key: key(request.path)?, message: body()? }),
+        },
+        (Some(("private", segment)), Method::Get) => query(segment, &author(request)?.unwrap_or(actor).0)?,
         (Some(("private", segment)), Method::Put) => {
             let readers = parameter(request, "readers=")?.unwrap_or_default();
             execute(LogCall::PutPrivate { key: key(segment)?, readers, message: body()? })
         }
-        // To ignore a list of readers would publish the message. To ignore an author would return that of any actor,
-        // or delete the caller's own.
+        // To ignore an author would delete the caller's own message.
         _ if !request.query.is_empty() => return Err(Refusal::QueryInvalid),
-        (Some(("private", segment)), Method::Delete) => execute(LogCall::DeletePrivate { key: key(segment)? }),
         (None, Method::Delete) => execute(LogCall::Delete { key: key(request.path)? }),
+        (Some(("private", segment)), Method::Delete) => execute(LogCall::DeletePrivate { key: key(segment)? }),
+        (Some(("shared", segment)), Method::Get) => query(segment, &[SHARED])?,
+        (Some(("shared", segment)), Method::Delete) => execute(LogCall::DeleteShared { key: key(segment)? }),
         (Some(("groups", name)), Method::Put) => execute(LogCall::SetGroup { name, actors: body()? }),
-        (None, Method::Get) => Plan::Read(Bytes::copy_from_slice(&key(request.path)?.to_be_bytes())),
-        (None, Method::Put) => execute(LogCall::Put { key: key(request.path)?, message: body()? }),
         (Some((segment, "random")), Method::Post) => execute(LogCall::Random { key: key(segment)? }),
-        (None | Some(("private" | "groups", _) | (_, "random")), _) => return Err(Refusal::MethodNotAllowed),
+        (None | Some(("private" | "shared" | "groups", _) | (_, "random")), _) => {
+            return Err(Refusal::MethodNotAllowed);
+        }
         (Some(_), _) => return Err(Refusal::PathUnknown),
     };
     Ok(plan)
+}
+
+fn author(request: &Request<'_>) -> Result<Option<ActorId>, Refusal> {
+    let Some(digits) = parameter(request, "author=")? else { return Ok(None) };
+    ActorId::from_hex(digits).map(Some).ok_or(Refusal::QueryInvalid)
 }
 
 /// The value of the only parameter that the query may have.
@@ -88,6 +109,10 @@ fn parameter<'r>(request: &Request<'r>, prefix: &str) -> Result<Option<&'r str>,
         return Ok(None);
     }
     request.query.strip_prefix(prefix).map(Some).ok_or(Refusal::QueryInvalid)
+}
+
+fn query(segment: &str, owner: &[u8]) -> Result<Plan, Refusal> {
+    Ok(Plan::Read([&key(segment)?.to_be_bytes()[..], owner].concat().into()))
 }
 
 fn execute(call: LogCall<'_>) -> Plan {

@@ -3,13 +3,17 @@
 use synod_worker::Reply;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::private::{GROUP_ACTORS_MAX, GROUP_NAME_BYTES_MAX, READERS_MAX};
+use crate::messages::{GROUP_ACTORS_MAX, GROUP_NAME_BYTES_MAX, READERS_MAX};
 
 /// The reason why a request was refused. The response is `{"error":{"code","message","hint"}}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// There is no message at the key, or the actor may not read it.
     KeyNotFound,
+    /// The actor has no message at the key, but a shared one is there, whose author is unknown.
+    MessageShared,
+    /// The request needs revision 2 of the adapter.
+    RevisionRequired,
     /// The path's first segment is not a decimal number of 64 bits.
     KeyInvalid,
     /// The path has unknown segments.
@@ -37,6 +41,7 @@ impl Refusal {
             }
             Self::KeyNotFound | Self::PathUnknown => 404,
             Self::MethodNotAllowed => 405,
+            Self::MessageShared | Self::RevisionRequired => 409,
             Self::MessageTooLarge => 413,
         }
     }
@@ -52,11 +57,20 @@ impl Refusal {
 
     fn words(self) -> (&'static str, String) {
         match self {
-            Self::KeyNotFound => ("there is no message at this key", "PUT a message first".into()),
+            Self::KeyNotFound => ("there is no message at this key", "PUT a message first, or name its author".into()),
+            Self::MessageShared => (
+                "you have no message at this key, but there is an older shared one, which any actor may have written",
+                "to read or delete it, add --shared to the command, or shared=true at a gateway, or use /app/log/shared/<key>".into(),
+            ),
+            Self::RevisionRequired => (
+                "this network still has shared messages, so this request needs revision 2 of the adapter log",
+                "ask the members to accept synod proposal defaults; until then, messages with readers are at \
+                 /app/log/private/<key>, and shared ones at /app/log/<key>".into(),
+            ),
             Self::KeyInvalid => ("the key is not a decimal number of 64 bits", "use a path such as /app/log/42".into()),
             Self::PathUnknown => (
                 "the log has no such path",
-                "use /app/log/ with <key>, <key>/random, private/<key> or groups/<name>".into(),
+                "use /app/log/ with <key>, <key>/random or groups/<name>".into(),
             ),
             Self::MethodNotAllowed => {
                 ("the path does not support this method", "PUT, GET or DELETE a key; POST to its /random".into())
@@ -66,7 +80,7 @@ impl Refusal {
             }
             Self::QueryInvalid => (
                 "the query is not valid for this path",
-                "PUT /app/log/private/<key>?readers=<list>, or GET /app/log/private/<key>?author=<actor ID>; DELETE takes no query".into(),
+                "PUT /app/log/<key>?readers=<list>, or GET /app/log/<key>?author=<actor ID>; DELETE takes no query".into(),
             ),
             Self::ReadersInvalid => (
                 "the list of readers is not valid",

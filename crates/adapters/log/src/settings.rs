@@ -9,9 +9,10 @@ use synod_types::protocol::{FIRST, Feature};
 static DELETIONS: Map<(), bool> = Map::from_static("log.deletions");
 
 /// Present once members have decided [`REVISION`]. No later settings take that back.
-static FORMER_READERS: Map<(), bool> = Map::from_static("log.tells_former_readers");
+static REVISION_2: Map<(), bool> = Map::from_static("log.revision_2");
 
-/// The revision that tells [former readers](crate::former_readers). Settings without the key have the first one.
+/// The revision in which each new message has an author, and the feed tells [former readers](crate::former_readers). Settings without
+/// the key have the first one.
 const REVISION: u32 = 2;
 
 /// The settings.
@@ -41,7 +42,7 @@ impl Settings {
             DELETIONS.remove(tx, &());
         }
         if self.revision.is_some() {
-            FORMER_READERS.put(tx, &(), &true);
+            REVISION_2.put(tx, &(), &true);
         }
     }
 }
@@ -54,9 +55,9 @@ fn known_revision<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u32>, D:
     }
 }
 
-/// Whether writes note the readers that they remove.
-pub fn tells_former_readers(view: &impl Lookup) -> bool {
-    FORMER_READERS.has(view, &())
+/// Whether members have decided [`REVISION`].
+pub fn has_revision_2(view: &impl Lookup) -> bool {
+    REVISION_2.has(view, &())
 }
 
 /// Whether the settings in force let actors delete messages.

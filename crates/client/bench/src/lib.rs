@@ -81,7 +81,7 @@ pub struct LogOptions {
     pub keys: u64,
 }
 
-/// Writes and reads private messages by key.
+/// Writes and reads messages by key.
 ///
 /// # Errors
 /// If the run could not start or finish.

@@ -1,4 +1,4 @@
-//! `bench log`: private messages by key. The message is a function of the key, so that every read can be verified.
+//! `bench log`: messages by key. The message is a function of the key, so that every read can be verified.
 
 use std::rc::Rc;
 

@@ -64,7 +64,8 @@ pub use feed::{FeedPage, FeedQuery};
 pub use identity::Identity;
 pub use link::{Link, LinkError, Purpose, Transport};
 pub use network::{
-    IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, Network, NetworkFile, NodeEntry, NodeLine, service_text,
+    IdentityFiles, NETWORK_FILE, NETWORK_ID_FILE, Network, NetworkFile, NodeEntry, NodeLine, identity_files,
+    service_text,
 };
 pub use payloads::{PAYLOAD_SALT_SIZE, PayloadDetails, PayloadRecord};
 pub use proofs::ReportedProof;

@@ -170,6 +170,15 @@ pub fn service_text(path: &Path) -> Result<String, ClientError> {
     Ok(text.map_err(ClientError::of_file("service certificate"))?.to_string())
 }
 
+/// The files of the identity that the network file at `path` refers to. They are not read.
+///
+/// # Errors
+/// If the network file is unreadable.
+pub fn identity_files(path: &Path) -> Result<IdentityFiles, ClientError> {
+    let (file, base) = read_file(path)?;
+    Ok(IdentityFiles { certificate: base.join(file.identity.certificate), key: base.join(file.identity.key) })
+}
+
 /// The JSON form of the network file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

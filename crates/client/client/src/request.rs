@@ -87,8 +87,8 @@ impl Request {
     /// ```
     /// use synod_client::{Method, Request};
     ///
-    /// // Deletes the caller's private message at key 7.
-    /// assert_eq!(Request::delete("/app/log/private/7").method, Method::Delete);
+    /// // Deletes the caller's message at key 7.
+    /// assert_eq!(Request::delete("/app/log/7").method, Method::Delete);
     /// ```
     pub fn delete(path: impl Into<String>) -> Self {
         Self::new(Method::Delete, path, Bytes::new())

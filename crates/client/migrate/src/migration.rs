@@ -119,7 +119,8 @@ fn translate(instances: &mut Instances, old: &WriteSet, seqno: Seqno) -> Result<
             instances.translate(rest, key, value, &mut new).ok_or_else(unknown)?;
         } else if let ("log.messages", Ok(number), Some(text)) = (name, <[u8; 8]>::try_from(key), value) {
             new.writes.put(map, key, text);
-            new.claims = Some(adapter_claims(synod_log::NAME, synod_log::claims(u64::from_be_bytes(number), text)));
+            new.claims =
+                Some(adapter_claims(synod_log::NAME, synod_log::shared_claims(u64::from_be_bytes(number), text)));
         } else if name != SETTINGS {
             return Err(unknown());
         }

@@ -8,7 +8,7 @@ use crate::repository;
 
 /// The crates that have cycles, each with the modules on them. This list may only shrink.
 const TOLERATED: &[(&str, &str)] = &[
-    ("crates/adapters/log", "private refusal"),
+    ("crates/adapters/log", "messages refusal"),
     ("crates/adapters/sawtooth", "chain execution"),
     ("crates/base/crypto", "chain crl rotated seal secret slot x509"),
     ("crates/client/client", "attestation client dial encapsulated governance hedge identity network nodes tls"),

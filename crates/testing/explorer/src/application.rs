@@ -1,4 +1,4 @@
-//! The application. It writes private messages, payloads and transactions of Ethereum, and finds them again.
+//! The application. It writes messages, payloads and transactions of Ethereum, and finds them again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -24,7 +24,7 @@ pub struct Record {
 /// How a reader finds a record.
 #[derive(Clone, Debug)]
 pub enum Place {
-    /// A private message of the log, by its key.
+    /// A message of the log, by its key.
     Message(u64),
     /// A payload.
     Payload {

@@ -19,7 +19,7 @@ pub const HEAVY: &[u8] = b"\xfd";
 /// As much gas as one Ethereum transaction may use: some 30 ms.
 pub const HEAVY_GAS: u64 = 30_000_000;
 
-/// The call that raises a counter, and responds with its new value. Unlike the calls of the log, it depends on what it reads.
+/// The call that raises a counter, and responds with its new value. Unlike those of the log, its result depends on what it reads.
 pub fn count(counter: u16) -> Bytes {
     // A last byte without its top bit stands in for a valid signature.
     [&[COUNT][..], &counter.to_le_bytes(), &[0]].concat().into()
@@ -139,7 +139,7 @@ impl Adapter for Fragile {
         if counter_in(input).is_some() {
             return Some(noted(tx, context, input, reply));
         }
-        // The log's calls read nothing, so every third transaction stands in for a conflict.
+        // The log's calls rarely conflict, so every third transaction stands in for a conflict.
         let reply = self.0.complete(tx, context, input, reply).filter(|_| !context.seqno.0.is_multiple_of(3))?;
         Some(noted(tx, context, input, reply))
     }

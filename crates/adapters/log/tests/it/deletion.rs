@@ -2,14 +2,15 @@
 
 use serde_json::{Value, json};
 use synod_kv::{ReadBudget, State, Tx};
-use synod_log::{deletion_claims, private_deletion_claims, with_defaults};
+use synod_log::{deletion_claims, shared_deletion_claims, with_defaults};
 use synod_types::{ActorId, Seqno, Time, View};
 use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{ActorFacts, ActorKind, BlockEnv, CallContext, Method, Plan, Reply, Request, SpeculationContext};
 
-const ON: &[u8] = br#"{"deletions": true}"#;
+use crate::LATEST;
 
-const LATEST: &[u8] = br#"{"deletions": true, "revision": 2}"#;
+/// The settings of release 0.3.0, under which the plain paths mean shared messages.
+const ON: &[u8] = br#"{"deletions": true}"#;
 
 /// The adapter on a state of its own.
 #[derive(Default)]
@@ -111,14 +112,51 @@ fn deleted(author: Option<u8>, key: &str) -> Value {
 }
 
 #[test]
-fn any_actor_deletes_a_message_without_readers() {
+fn any_actor_deletes_a_shared_message() {
     let mut world = World::new(ON);
     let absent = world.send(1, Method::Get, "7", "");
     world.put(1, "7", "hello");
     let reply = world.delete(2, "7");
-    assert_eq!((reply.status, reply.claims, reply.is_private), (200, Some(deletion_claims(7)), false));
+    assert_eq!((reply.status, reply.claims, reply.is_private), (200, Some(shared_deletion_claims(7)), false));
     assert_eq!(world.send(1, Method::Get, "7", ""), absent);
     assert_eq!(world.delete(2, "7"), absent);
+}
+
+#[test]
+fn a_rival_neither_reads_nor_changes_a_message() {
+    let mut world = World::new(LATEST);
+    world.put(1, "7", "sold");
+    assert_eq!(code(&world.delete(2, "7")), (404, "KeyNotFound".into()));
+    world.put(2, "7", "forged");
+    assert_eq!(world.delete(2, "7").claims, Some(deletion_claims(actor(2).id, 7)));
+    assert_eq!(world.send(1, Method::Get, "7", "").body, "sold");
+    assert_eq!(world.feed(1, 0), [written(Some(1), "7", "sold")]);
+    assert_eq!(world.feed(2, 0), [deleted(Some(2), "7")]);
+    assert!(world.feed(3, 0).is_empty());
+}
+
+#[test]
+fn a_shared_message_stays_but_passes_for_no_actors_own() {
+    let mut world = World::new(ON);
+    world.put(2, "7", "shared");
+    world.put(1, "private/8", "own");
+    assert_eq!(code(&world.delete(1, "shared/7")), (409, "RevisionRequired".into()));
+    world.configure(LATEST);
+    assert_eq!(world.send(1, Method::Get, "8", "").body, "own");
+    for method in [Method::Get, Method::Delete] {
+        assert_eq!(code(&world.send(1, method, "7", "")), (409, "MessageShared".into()));
+    }
+    assert_eq!(world.send(1, Method::Get, &format!("7?author={}", id(2)), "").status, 404);
+
+    world.put(1, "7", "later");
+    assert_eq!(world.send(3, Method::Post, "7/random", "").status, 200);
+    assert_eq!(world.send(1, Method::Get, "7", "").body, "later");
+    assert_eq!(world.send(1, Method::Get, "shared/7", "").body, "shared");
+    assert_eq!(world.feed(4, 0), [written(None, "7", "shared")]);
+
+    assert_eq!(world.delete(2, "shared/7").claims, Some(shared_deletion_claims(7)));
+    assert_eq!(code(&world.send(2, Method::Get, "7", "")), (404, "KeyNotFound".into()));
+    assert_eq!(world.feed(4, 0), [deleted(None, "7")]);
 }
 
 #[test]
@@ -132,7 +170,7 @@ fn only_the_author_deletes_a_private_message() {
     assert_eq!(world.send(2, Method::Get, &of_author, "").body, "hello");
 
     let reply = world.delete(1, "private/7");
-    assert_eq!((reply.claims, reply.is_private), (Some(private_deletion_claims(actor(1).id, 7)), true));
+    assert_eq!((reply.claims, reply.is_private), (Some(deletion_claims(actor(1).id, 7)), true));
     for reader in [1, 2] {
         assert_eq!(code(&world.send(reader, Method::Get, &of_author, "")), (404, "KeyNotFound".into()));
     }
@@ -154,13 +192,10 @@ fn the_state_keeps_no_trace_of_the_text() {
 #[test]
 fn a_deletion_refunds_the_text_and_needs_no_quota() {
     use synod_types::AdapterId;
-    use synod_worker::{Apply, Call, Execute, ToWorker, Worker, state_used_by};
+    use synod_worker::{Call, Execute, ToWorker, state_used_by};
 
-    let used_after = |requests: &[(Method, &str, &str)]| {
-        let mut worker = super::worker();
-        let genesis = Worker::genesis(&[synod_log::kit()], &[(AdapterId(0), ON)]).unwrap();
-        let genesis = synod_types::Encode::to_bytes(&genesis).into();
-        worker.handle(ToWorker::Apply(Apply::from_encoded(Seqno(1), [(ActorId::default(), &genesis)]).unwrap()));
+    let used_with = |settings: &[u8], requests: &[(Method, &str, &str)]| {
+        let mut worker = super::worker_with(settings);
         for (method, target, body) in requests {
             let Plan::Execute { mut calls, .. } = plan(1, *method, target, body) else { panic!("{target} writes") };
             let call = Call { adapter: AdapterId(0), actor: actor(1), input: calls.remove(0) };
@@ -172,7 +207,8 @@ fn a_deletion_refunds_the_text_and_needs_no_quota() {
         state_used_by(&worker.reader().latest().state, &actor(1).id)
     };
     let long = "x".repeat(10_000);
-    for (target, left) in [("7", 136), ("private/7", 200)] {
+    for (settings, target, left) in [(LATEST, "7", 168), (ON, "7", 136), (ON, "private/7", 200)] {
+        let used_after = |requests: &[(Method, &str, &str)]| used_with(settings, requests);
         let cycle = [(Method::Put, target, &long[..]), (Method::Delete, target, "")];
         assert_eq!(used_after(&cycle), left);
         assert_eq!(used_after(&[cycle, cycle].concat()), left, "a key has one tombstone for the same readers");
@@ -212,34 +248,40 @@ fn readers_learn_of_a_deletion_although_the_key_is_reused() {
     }
 }
 
-/// Actor 3 tries everything in three worlds. The hidden message is absent, present or deleted.
+/// Actor 3 tries everything in several worlds. The hidden message is absent, present or deleted.
 #[test]
 fn hidden_messages_and_deletions_look_like_absent_ones() {
-    let hidden = format!("private/7?readers={}", id(2));
+    let hidden = format!("7?readers={}", id(2));
     let histories = [
         [(Method::Put, "groups/a"), (Method::Put, "groups/b")],
+        [(Method::Put, "7"), (Method::Put, "groups/b")],
+        [(Method::Put, "7"), (Method::Delete, "7")],
         [(Method::Put, &hidden[..]), (Method::Put, "groups/b")],
-        [(Method::Put, &hidden[..]), (Method::Delete, "private/7")],
+        [(Method::Put, &hidden[..]), (Method::Put, "7")],
+        [(Method::Put, &hidden[..]), (Method::Delete, "7")],
     ];
-    let of_author = format!("private/7?author={}", id(1));
-    let [absent, present, gone] = histories.map(|history| {
-        let mut world = World::new(ON);
+    let of_author = format!("7?author={}", id(1));
+    let [absent, others @ ..] = histories.map(|history| {
+        let mut world = World::new(LATEST);
         for (method, target) in history {
             assert!(world.send(1, method, target, "").is_private);
         }
         let attempts = [
             (Method::Get, &of_author[..]),
             (Method::Delete, &of_author[..]),
+            (Method::Get, "7"),
+            (Method::Get, "shared/7"),
+            (Method::Delete, "shared/7"),
             (Method::Delete, "7"),
-            (Method::Delete, "private/7"),
-            (Method::Put, "private/7"),
-            (Method::Delete, "private/7"),
+            (Method::Put, "7"),
+            (Method::Delete, "7"),
         ];
         let replies = attempts.map(|(method, target)| world.send(3, method, target, ""));
         (replies, world.feed(3, 0), world.seqno)
     });
-    assert_eq!(present, absent);
-    assert_eq!(gone, absent);
+    for other in others {
+        assert_eq!(other, absent);
+    }
 }
 
 #[test]
@@ -281,9 +323,9 @@ fn followers_leave_deletions_to_the_leader() {
 #[test]
 fn the_claims_of_deletions_are_stable() {
     // Computed by another program.
-    assert_eq!(deletion_claims(7).to_hex(), "07b03144180531fa922039a7107346f1d6f82b7c9080755ede79c0671d374a73");
+    assert_eq!(shared_deletion_claims(7).to_hex(), "07b03144180531fa922039a7107346f1d6f82b7c9080755ede79c0671d374a73");
     assert_eq!(
-        private_deletion_claims(actor(1).id, 7).to_hex(),
+        deletion_claims(actor(1).id, 7).to_hex(),
         "86df98f83a4af3ce04b1f98f98ab9b39755c7f4fe856e534e023518aeaa888bf"
     );
 }
@@ -316,7 +358,7 @@ fn a_former_member_learns_only_of_messages_from_its_time() {
     let after = world.seqno;
     world.put(1, "groups/desk", &id(3));
     world.put(1, "private/7?readers=group:desk", "overwritten");
-    world.put(1, "private/8?readers=", "withdrawn");
+    world.put(1, "8", "withdrawn");
     world.put(1, "private/9?readers=group:desk", "later");
     for key in [6, 7, 9] {
         world.delete(1, &format!("private/{key}"));

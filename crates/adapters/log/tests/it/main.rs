@@ -4,17 +4,30 @@ mod deletion;
 
 use proptest::prelude::*;
 use synod_kv::WriteSet;
-use synod_log::{MESSAGE_BYTES_MAX, claims};
-use synod_types::{ActorId, AdapterId, Decode, Seqno, Time, View};
+use synod_log::{MESSAGE_BYTES_MAX, claims, shared_claims};
+use synod_types::{ActorId, AdapterId, Decode, Encode, Seqno, Time, View};
 use synod_worker::{
-    ActorFacts, ActorKind, BlockEnv, Call, Execute, Executed, Method, Plan, Reply, Request, Then, ToWorker, Worker,
+    ActorFacts, ActorKind, Apply, BlockEnv, Call, Execute, Executed, Method, Plan, Reply, Request, Then, ToWorker,
+    Worker,
 };
 
 const LOG: AdapterId = AdapterId(0);
 const ACTOR: ActorFacts = ActorFacts { id: ActorId([7; 32]), kind: ActorKind::Participant };
 
+/// The settings of a new network.
+const LATEST: &[u8] = br#"{"deletions": true, "revision": 2}"#;
+
 fn worker() -> Worker {
-    Worker::new(&[synod_log::kit()])
+    worker_with(LATEST)
+}
+
+/// A worker whose first transaction has these settings.
+fn worker_with(settings: &[u8]) -> Worker {
+    let mut worker = Worker::new(&[synod_log::kit()]);
+    let genesis = Worker::genesis(&[synod_log::kit()], &[(LOG, settings)]).unwrap().to_bytes().into();
+    worker.handle(ToWorker::Apply(Apply::from_encoded(Seqno(1), [(ActorId::default(), &genesis)]).unwrap()));
+    worker.handle(ToWorker::Commit { upto: Seqno(1) });
+    worker
 }
 
 fn plan(worker: &Worker, method: Method, path: &str, body: &[u8]) -> Plan {
@@ -78,11 +91,17 @@ fn get_returns_the_stored_message() {
 }
 
 #[test]
-fn a_receipt_claims_the_key_and_the_message() {
+fn a_receipt_claims_author_key_and_message() {
     let executed = block(&mut worker(), [0; 32], &[(Method::Put, "7", b"hello")]);
-    assert_eq!(executed.outcomes[0].claims, Some(claims(7, b"hello")));
-    // SHA-256 of 0000000000000007 and "hello", by another program.
-    assert_eq!(claims(7, b"hello").to_hex(), "f7702f758dd58785f3c1e46b576407013390dbed14277f303c651f3e4b08f80a");
+    assert_eq!(executed.outcomes[0].claims, Some(claims(ACTOR.id, 7, b"hello")));
+    let executed = block(&mut worker_with(b""), [0; 32], &[(Method::Put, "7", b"hello")]);
+    assert_eq!(executed.outcomes[0].claims, Some(shared_claims(7, b"hello")));
+    // Computed by another program.
+    assert_eq!(
+        claims(ACTOR.id, 7, b"hello").to_hex(),
+        "67f67defe10bb04904b3ff209d3af9fa1d1883ab46f9c267b7269ee827d207b0"
+    );
+    assert_eq!(shared_claims(7, b"hello").to_hex(), "f7702f758dd58785f3c1e46b576407013390dbed14277f303c651f3e4b08f80a");
 }
 
 #[test]
@@ -109,6 +128,7 @@ fn random_bytes_differ_by_transaction_and_block() {
 
 #[test]
 fn a_draw_can_be_repeated_from_the_blocks_facts() {
+    let worker = || Worker::new(&[synod_log::kit()]);
     let first = block(&mut worker(), [9; 32], &[(Method::Post, "1/random", b"")]);
     let again = block(&mut worker(), [9; 32], &[(Method::Post, "1/random", b"ignored")]);
     assert_eq!(first.outcomes[0].reply, again.outcomes[0].reply);
@@ -122,8 +142,8 @@ fn random_calls_replicate_through_their_write_set() {
     let executed = block(&mut leader, [4; 32], &[(Method::Post, "5/random", b""), (Method::Put, "6", b"x")]);
     let write_sets: Vec<_> = executed.outcomes.iter().filter_map(|outcome| outcome.write_set.clone()).collect();
     let paid = write_sets.iter().map(|writes| (ActorId::default(), writes));
-    follower.handle(ToWorker::Apply(synod_worker::Apply::from_encoded(Seqno(1), paid).unwrap()));
-    follower.handle(ToWorker::Commit { upto: Seqno(2) });
+    follower.handle(ToWorker::Apply(Apply::from_encoded(Seqno(2), paid).unwrap()));
+    follower.handle(ToWorker::Commit { upto: Seqno(3) });
     assert_eq!(read(&follower, "5"), read(&leader, "5"));
     assert_eq!(follower.layers().committed().digest(), leader.layers().committed().digest());
 }
@@ -132,7 +152,7 @@ fn random_calls_replicate_through_their_write_set() {
 fn each_refusal_has_its_status_and_code() {
     let worker = worker();
     let oversized = vec![0; MESSAGE_BYTES_MAX + 1];
-    let rows: [(Method, &str, &[u8], u16, &str); 19] = [
+    let rows: [(Method, &str, &[u8], u16, &str); 20] = [
         (Method::Get, "1", b"", 404, "KeyNotFound"),
         (Method::Get, "", b"", 400, "KeyInvalid"),
         (Method::Get, "x", b"", 400, "KeyInvalid"),
@@ -148,6 +168,7 @@ fn each_refusal_has_its_status_and_code() {
         (Method::Put, "1", &oversized, 413, "MessageTooLarge"),
         (Method::Post, "1", b"m", 405, "MethodNotAllowed"),
         (Method::Delete, "groups/g", b"", 405, "MethodNotAllowed"),
+        (Method::Put, "shared/1", b"m", 405, "MethodNotAllowed"),
         (Method::Get, "1/random", b"", 405, "MethodNotAllowed"),
         (Method::Post, "1/", b"", 404, "PathUnknown"),
         (Method::Post, "1/Random", b"", 404, "PathUnknown"),
@@ -165,7 +186,7 @@ fn each_refusal_has_its_status_and_code() {
 #[test]
 fn unknown_calls_are_refused() {
     let mut worker = worker();
-    let env = BlockEnv { view: View(2), first_seqno: Seqno(1), time: Time(0), seed: [0; 32] };
+    let env = BlockEnv { view: View(2), first_seqno: Seqno(2), time: Time(0), seed: [0; 32] };
     let inputs = [&b""[..], b"\0", b"\x02\0\0\0\0\0\0\0\0", b"\x01\0\0\0\0\0\0\0\0 "];
     let calls = inputs.map(|input| Call { adapter: LOG, actor: ACTOR, input: input.into() }).into();
     let executed = worker.handle(ToWorker::Execute(Execute::one(env, calls))).expect("an execution is answered");
@@ -187,13 +208,18 @@ fn empty_settings_write_nothing_and_others_are_refused() {
 
 #[test]
 fn one_put_writes_one_entry() {
-    let executed = block(&mut worker(), [0; 32], &[(Method::Put, "7", b"hello")]);
-    let writes = WriteSet::from_bytes(executed.outcomes[0].write_set.as_ref().expect("it wrote")).expect("canonical");
-    // Beside it the worker counts what the actor uses.
-    let own = writes.iter().filter(|(map, _, _)| map.as_str() != "worker.used");
-    let entries: Vec<_> =
-        own.map(|(map, key, value)| (map.as_str(), key.as_slice(), value.map(|v| v.as_slice()))).collect();
-    assert_eq!(entries, [("log.messages", &7u64.to_be_bytes()[..], Some(&b"hello"[..]))]);
+    let key = 7u64.to_be_bytes();
+    let rows = [(LATEST, "log.private", [&ACTOR.id.0[..], &key].concat()), (b"", "log.messages", key.to_vec())];
+    for (settings, map, key) in rows {
+        let executed = block(&mut worker_with(settings), [0; 32], &[(Method::Put, "7", b"hello")]);
+        let writes =
+            WriteSet::from_bytes(executed.outcomes[0].write_set.as_ref().expect("it wrote")).expect("canonical");
+        // Beside it the worker counts what the actor uses.
+        let own = writes.iter().filter(|(map, _, _)| map.as_str() != "worker.used");
+        let entries: Vec<_> =
+            own.map(|(map, key, value)| (map.as_str(), key.as_slice(), value.map(|v| v.as_slice()))).collect();
+        assert_eq!(entries, [(map, &key[..], Some(&b"hello"[..]))]);
+    }
 }
 
 proptest! {
@@ -203,16 +229,16 @@ proptest! {
         let mut worker = worker();
         let method = [Method::Get, Method::Put, Method::Post, Method::Delete][method];
         plan(&worker, method, &path, &body);
-        let env = BlockEnv { view: View(2), first_seqno: Seqno(1), time: Time(0), seed: [0; 32] };
+        let env = BlockEnv { view: View(2), first_seqno: Seqno(2), time: Time(0), seed: [0; 32] };
         let calls = vec![Call { adapter: LOG, actor: ACTOR, input: body.clone().into() }];
         let executed = worker.handle(ToWorker::Execute(Execute::one(env, calls))).expect("an execution is answered");
-        prop_assert!(matches!(executed.outcomes[0].reply.status, 200 | 400 | 405));
+        prop_assert!(matches!(executed.outcomes[0].reply.status, 200 | 400 | 404));
         let reader = worker.reader();
         reader.frontend(LOG).expect("the log is there").read(&reader.latest().state, &ACTOR, &body);
     }
 }
 
-mod private {
+mod readers {
     use std::collections::BTreeMap;
 
     use synod_kv::ReadBudget;
@@ -223,6 +249,7 @@ mod private {
     fn send(worker: &mut Worker, actor: u8, method: Method, target: &str, body: &str) -> Reply {
         let actor = ActorFacts { id: ActorId([actor; 32]), ..ACTOR };
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let names_author = query.starts_with("author=");
         let reader = worker.reader();
         let frontend = reader.frontend(LOG).expect("the log is there");
         match frontend.plan(&actor, &Request { method, path, query, body: body.as_bytes(), now: Time(0) }) {
@@ -230,7 +257,7 @@ mod private {
             Plan::Read(query) => {
                 let state = reader.latest().state.with_budget(ReadBudget::new(ReadBudget::PADDING_STEPS).into());
                 let reply = frontend.read(&state, &actor, &query);
-                assert_eq!(state.budget().is_spent(), path.starts_with("private") && reply.status == 404, "padding");
+                assert_eq!(state.budget().is_spent(), names_author && reply.status == 404, "padding");
                 reply
             }
             Plan::Execute { mut calls, .. } => {
@@ -251,10 +278,10 @@ mod private {
     fn mistakes_in_readers_publish_nothing() {
         let many = vec![id(2); 33].join(",");
         let rows = [
-            (format!("7?readers={}", id(2)), "QueryInvalid"),
-            (format!("private/7?reader={}", id(2)), "QueryInvalid"),
-            ("private/7?readers=bob".into(), "ReadersInvalid"),
-            ("private/7?readers=group:".into(), "ReadersInvalid"),
+            (format!("7?reader={}", id(2)), "QueryInvalid"),
+            (format!("7?author={}", id(2)), "QueryInvalid"),
+            ("7?readers=bob".into(), "ReadersInvalid"),
+            ("7?readers=group:".into(), "ReadersInvalid"),
             (format!("private/7?readers={many}"), "ReadersInvalid"),
             ("groups/banks".into(), "GroupInvalid"),
         ];
@@ -262,6 +289,12 @@ mod private {
             let reply = send(&mut worker(), 1, Method::Put, &target, "secret");
             assert!(!reply.writes && String::from_utf8_lossy(&reply.body).contains(code), "{target}");
         }
+    }
+
+    #[test]
+    fn an_older_network_does_not_ignore_readers() {
+        let reply = send(&mut worker_with(b""), 1, Method::Put, &format!("7?readers={}", id(2)), "secret");
+        assert!(!reply.writes && String::from_utf8_lossy(&reply.body).contains("RevisionRequired"));
     }
 
     /// A write of `author`: the actors of group `number`, or the readers of the message at key `number`.
@@ -278,28 +311,35 @@ mod private {
         #[test]
         fn readers_see_a_message_and_others_see_none(writes in prop::collection::vec(write(), 1..20)) {
             let (mut worker, mut groups, mut messages) = (worker(), BTreeMap::new(), BTreeMap::new());
-            let absent = send(&mut worker, 1, Method::Get, "private/0", "");
+            let absent = send(&mut worker, 1, Method::Get, "0", "");
             for (step, (author, is_group, number, list)) in writes.into_iter().enumerate() {
                 let (target, body) = if is_group {
                     groups.insert((author, format!("group:{number}")), list.clone());
                     (format!("groups/{number}"), list.join(","))
                 } else {
                     messages.insert((author, number), (step.to_string(), list.clone()));
-                    (format!("private/{number}?readers={}", list.join(",")), step.to_string())
+                    let query = if list.is_empty() { String::new() } else { format!("?readers={}", list.join(",")) };
+                    let prefix = if step % 2 == 0 { "" } else { "private/" };
+                    (format!("{prefix}{number}{query}"), step.to_string())
                 };
                 let reply = send(&mut worker, author, Method::Put, &target, &body);
-                prop_assert!(reply.writes && reply.is_private);
+                prop_assert!(reply.writes);
+                prop_assert_eq!(reply.is_private, !target.contains("everyone"));
 
                 for ((&(author, key), (message, readers)), reader) in messages.iter().flat_map(|m| [m; 4].into_iter().zip(1..)) {
                     let is_in = |group: &String| groups.get(&(author, group.clone())).is_some_and(|ids| ids.contains(&id(reader)));
                     let is_listed = readers.iter().any(|listed| listed == "everyone" || *listed == id(reader) || is_in(listed));
-                    let reply = send(&mut worker, reader, Method::Get, &format!("private/{key}?author={}", id(author)), "");
+                    let reply = send(&mut worker, reader, Method::Get, &format!("{key}?author={}", id(author)), "");
                     if reader == author || is_listed {
                         prop_assert_eq!(&reply.body[..], message.as_bytes());
                     } else {
                         prop_assert_eq!(&reply, &absent);
                     }
-                    prop_assert_eq!(send(&mut worker, reader, Method::Get, &key.to_string(), "").status, 404);
+                    let own = send(&mut worker, reader, Method::Get, &key.to_string(), "");
+                    match messages.get(&(reader, key)) {
+                        Some((message, _)) => prop_assert_eq!(&own.body[..], message.as_bytes()),
+                        None => prop_assert_eq!(&own, &absent),
+                    }
                 }
             }
         }
@@ -308,7 +348,6 @@ mod private {
 
 #[test]
 fn speculations_give_the_results_of_execution_and_wrong_ones_are_ignored() {
-    use synod_types::Encode;
     use synod_worker::{Speculation, SpeculationContext, Speculations};
 
     let requests = [
@@ -321,7 +360,8 @@ fn speculations_give_the_results_of_execution_and_wrong_ones_are_ignored() {
         Plan::Execute { mut calls, .. } => calls.remove(0),
         other => unreachable!("{other:?}"),
     });
-    let (kit, state) = (synod_log::kit(), synod_kv::State::default());
+    let kit = synod_log::kit();
+    let state = worker().reader().latest().state.clone();
     let speculate =
         |gas_min| SpeculationContext::new(ACTOR.id, Time(0), gas_min).speculate(&*kit.frontend, &state, &inputs);
     assert!(speculate(1).is_empty());
@@ -340,6 +380,10 @@ fn speculations_give_the_results_of_execution_and_wrong_ones_are_ignored() {
     };
     assert_eq!(completed(speculate(0)), [0, 2]);
     assert_eq!(completed(vec![speculate(0).remove(0); 2]), [0], "a follower cannot choose a random message");
+
+    let before_the_vote =
+        SpeculationContext::new(ACTOR.id, Time(0), 0).speculate(&*kit.frontend, &synod_kv::State::default(), &inputs);
+    assert_eq!(completed(before_the_vote), [0; 0], "a message cannot become shared after the vote");
 
     let changes: [fn(&mut Speculation); 4] = [
         |it| it.writes.put(&synod_kv::MapName::from_static("gov.nodes"), b"k", b"v"),

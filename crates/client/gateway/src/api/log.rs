@@ -1,8 +1,9 @@
-//! Messages by key, for all actors or for chosen readers.
+//! Messages by author and key.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use synod_client::Request;
+use synod_log::paths;
 use synod_types::ActorId;
 
 use super::actors::{ActorReference, Directory, Reader};
@@ -12,12 +13,9 @@ use super::{ApiError, ApiPart, Context, latest};
 
 pub(super) fn routes() -> Vec<Route> {
     routes! { Some(ApiPart::Log);
-        PUT "/v1/log/{key}" => put_message, "Writes a message that all actors can read.";
-        GET "/v1/log/{key}" => get_message, "Reads the latest message at a key.";
-        DELETE "/v1/log/{key}" => delete_message, "Deletes a message from the state. Old blocks and backups keep it.";
-        PUT "/v1/private-log/{key}" => put_private_message, "Writes a message for chosen readers. Each author has its own keys.";
-        GET "/v1/private-log/{key}" => get_private_message, "Reads a private message.";
-        DELETE "/v1/private-log/{key}" => delete_private_message, "Deletes a private message of the gateway's actor from the state.";
+        PUT "/v1/log/{key}" => put_message, "Writes a message that only its author and its readers can read. Each author has its own keys.";
+        GET "/v1/log/{key}" => get_message, "Reads the latest message of an author at a key.";
+        DELETE "/v1/log/{key}" => delete_message, "Deletes a message of the gateway's actor from the state. Old blocks and backups keep it.";
         PUT "/v1/groups/{name}" => put_group, "Replaces a group of readers.";
     }
 }
@@ -35,15 +33,20 @@ struct WriteAt {
 struct ReadAt {
     #[schemars(range(max = u64::MAX))]
     key: u64,
+    /// By default the gateway's actor.
+    author: Option<ActorReference>,
+    /// In an older network: true for the shared message, which any actor may have written, and false for that of the gateway's actor.
+    shared: Option<bool>,
 }
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct ReadPrivate {
+struct DeleteAt {
     #[schemars(range(max = u64::MAX))]
     key: u64,
-    /// By default the gateway's actor.
-    author: Option<ActorReference>,
+    request_id: Option<RequestId>,
+    /// In an older network: true for the shared message, which any actor may have written, and false for that of the gateway's actor.
+    shared: Option<bool>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -69,17 +72,9 @@ struct NewMessage {
     message: String,
     #[serde(default)]
     encoding: Encoding,
-}
-
-/// A message of up to 64 KiB, and who may read it besides its author.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct NewPrivateMessage {
-    message: String,
-    #[serde(default)]
-    encoding: Encoding,
+    /// Who may read it besides its author. Without this list, a network from before revision 2 of the log shares it with all actors.
     #[schemars(length(max = 32))]
-    readers: Vec<Reader>,
+    readers: Option<Vec<Reader>>,
 }
 
 /// The actors of a group.
@@ -100,27 +95,16 @@ struct Message {
 }
 
 async fn put_message(cx: Context<'_>, at: WriteAt, Json(new): Json<NewMessage>) -> Result<Committed, ApiError> {
-    let request = Request::put(format!("/app/log/{}", at.key), decode(new.message, &new.encoding)?);
+    let readers = match new.readers {
+        Some(readers) => Some(Directory::new(cx).readers(readers).await?),
+        None => None,
+    };
+    let request = Request::put(paths::write(at.key, readers.as_deref()), decode(new.message, &new.encoding)?);
     Committed::of(&cx.send(with_id(request, at.request_id)).await?)
 }
 
-async fn put_private_message(
-    cx: Context<'_>,
-    at: WriteAt,
-    Json(new): Json<NewPrivateMessage>,
-) -> Result<Committed, ApiError> {
-    let readers = Directory::new(cx).readers(new.readers).await?;
-    let path = format!("/app/log/private/{}?readers={}", at.key, joined(&readers));
-    Committed::of(&cx.send(with_id(Request::put(path, decode(new.message, &new.encoding)?), at.request_id)).await?)
-}
-
-async fn delete_message(cx: Context<'_>, at: WriteAt, (): ()) -> Result<Committed, ApiError> {
-    let request = Request::delete(format!("/app/log/{}", at.key));
-    Committed::of(&cx.send(with_id(request, at.request_id)).await?)
-}
-
-async fn delete_private_message(cx: Context<'_>, at: WriteAt, (): ()) -> Result<Committed, ApiError> {
-    let request = Request::delete(format!("/app/log/private/{}", at.key));
+async fn delete_message(cx: Context<'_>, at: DeleteAt, (): ()) -> Result<Committed, ApiError> {
+    let request = Request::delete(paths::at_key(at.key, at.shared));
     Committed::of(&cx.send(with_id(request, at.request_id)).await?)
 }
 
@@ -131,18 +115,11 @@ async fn put_group(cx: Context<'_>, at: WriteGroup, Json(group): Json<Group>) ->
 }
 
 async fn get_message(cx: Context<'_>, at: ReadAt, (): ()) -> Result<Message, ApiError> {
-    read(cx, format!("/app/log/{}", at.key)).await
-}
-
-async fn get_private_message(cx: Context<'_>, at: ReadPrivate, (): ()) -> Result<Message, ApiError> {
-    let author = match at.author {
-        Some(author) => format!("?author={}", Directory::new(cx).id(&author).await?.to_hex()),
-        None => String::new(),
+    let path = match (at.author, at.shared) {
+        (Some(_), Some(true)) => return Err(ApiError::invalid("a shared message has no author")),
+        (Some(author), _) => paths::of_author(at.key, Directory::new(cx).id(&author).await?),
+        (None, shared) => paths::at_key(at.key, shared),
     };
-    read(cx, format!("/app/log/private/{}{author}", at.key)).await
-}
-
-async fn read(cx: Context<'_>, path: String) -> Result<Message, ApiError> {
     let response = cx.send(latest(path)).await?;
     let (message, encoding) = match String::from_utf8(response.body.into()) {
         Ok(text) => (text, Encoding::Utf8),

@@ -115,7 +115,7 @@ fn messages_keep_their_last_value_and_their_seqno() {
     let first: Vec<_> = new.blocks.iter().map(|block| block.header.first_seqno).collect();
     assert_eq!(first, [1, 2, 4, 5, 6].map(Seqno));
     let leaves = synod_ledger::open(&new.blocks[1], &new.session).unwrap().leaves;
-    assert_eq!(leaves[1].claims, synod_ledger::adapter_claims("log", synod_log::claims(2, b"second")));
+    assert_eq!(leaves[1].claims, synod_ledger::adapter_claims("log", synod_log::shared_claims(2, b"second")));
     new.check_warnings(&[]);
 }
 

@@ -9,13 +9,16 @@ use super::NetworkArgs;
 pub enum LogCommand {
     /// Store a message; print the id of its committed transaction.
     ///
-    /// All actors can read and replace it, unless you name readers with --reader or --group.
-    Put(LogPutArgs),
-    /// Print a message.
-    Get(LogGetArgs),
-    /// Delete a message from the state; print the id of the committed transaction.
+    /// Each actor has its own keys. Only you can read the message, unless you name readers with --reader or --group. They replace the
+    /// readers of your earlier message at that key.
     ///
-    /// You can delete the messages that you can replace. The ledger's old blocks and backups still contain the text.
+    /// Until an older network has accepted synod proposal defaults, a message without readers is shared: all actors read and replace it.
+    Put(LogPutArgs),
+    /// Print a message: your own, or with --author that of another actor.
+    Get(LogGetArgs),
+    /// Delete a message of yours from the state; print the id of the committed transaction.
+    ///
+    /// The ledger's old blocks and backups still contain the text.
     Delete(LogDeleteArgs),
     /// Set the actors of a group. They, and no earlier ones, can read all your messages for this group.
     Group(LogGroupArgs),
@@ -33,10 +36,10 @@ pub struct LogPutArgs {
     /// The message, at most 64 KiB.
     #[arg(long)]
     pub message: String,
-    /// Make the message private, and let this actor read it: a name or an ID. May be repeated.
+    /// Let this actor read the message: a name, an ID, or everyone. May be repeated.
     #[arg(long, value_name = "ACTOR")]
     pub reader: Vec<String>,
-    /// Make the message private, and let this group of yours read it. A group is empty until you set it. May be repeated.
+    /// Let this group of yours read the message. A group is empty until you set it. May be repeated.
     #[arg(long, value_name = "NAME", value_parser = group_name)]
     pub group: Vec<String>,
 }
@@ -50,9 +53,12 @@ pub struct LogGetArgs {
     /// The message's key, a number.
     #[arg(long)]
     pub key: u64,
-    /// Read a private message of this actor: a name or an ID. Each actor has its own keys for these.
-    #[arg(long, value_name = "ACTOR")]
+    /// Read the message of this actor: a name or an ID [default: you].
+    #[arg(long, value_name = "ACTOR", conflicts_with = "shared")]
     pub author: Option<String>,
+    /// The choice in an older network.
+    #[command(flatten)]
+    pub older: SharedMessageArgs,
     /// Accept any state with this transaction, even at a node without a leader. Fails if a recovery has lost it.
     #[arg(long, value_name = "TXID")]
     pub at_least: Option<synod_types::TxId>,
@@ -67,9 +73,17 @@ pub struct LogDeleteArgs {
     /// The message's key, a number.
     #[arg(long)]
     pub key: u64,
-    /// Delete your own private message at this key, and not the one that all actors can read.
-    #[arg(long)]
-    pub private: bool,
+    /// The choice in an older network.
+    #[command(flatten)]
+    pub older: SharedMessageArgs,
+}
+
+/// The choice between a shared message and the actor's own.
+#[derive(Debug, Args)]
+pub struct SharedMessageArgs {
+    /// In an older network, take the shared message at this key, which any actor may have written. With =false, take your own.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub shared: Option<bool>,
 }
 
 /// The group to set.

@@ -24,7 +24,7 @@ pub enum ReceiptCommand {
     /// A receipt contains digests, no content. To check whether the receipt proves a message, a
     /// transaction or a batch, pass it as an option: if not, the exit status is 1. With --json: {"txid", "write_set", "claims":
     /// digest or null, "root",
-    /// "service_digest", "key_until": transaction or null, "proves": null, {"key", "message"}, {"instance",
+    /// "service_digest", "key_until": transaction or null, "proves": null, {"author", "key", "message"}, {"instance",
     /// "transaction", "succeeded", "imported"}, {"batch"} or {"notary", "group", "transaction", "result"}}.
     /// The receipt of an event contains what it proves, so it needs no option, and "proves" is {"event"}.
     /// For receipts of block format 1, "instance" and "imported" are null.
@@ -110,9 +110,14 @@ pub struct ReceiptVerifyArgs {
     /// Check that the transaction deleted the message at the key.
     #[arg(long, requires = "key", group = "change")]
     pub deleted: bool,
-    /// The ID of the actor that has written the message, if it is private. synod identity show prints it for a certificate.
+    /// The ID of the message's author, which synod constitution show lists [default: the actor of your identity].
+    ///
+    /// Without this option, the receipt of a shared message of an older network passes too. It names no author.
     #[arg(long, requires = "key", value_name = "ID")]
     pub author: Option<B256>,
+    /// Your identity, as PATH.crt. Its key is not needed [default: the network file's identity].
+    #[arg(long, env = "SYNOD_IDENTITY", value_name = "PATH")]
+    pub identity: Option<PathBuf>,
     /// Check that the transaction was the Ethereum transaction with this hash.
     #[arg(long, value_name = "HASH", conflicts_with = "key")]
     pub transaction: Option<B256>,

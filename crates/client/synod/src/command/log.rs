@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Outcome, Request};
+use synod_log::{EVERYONE, paths};
 use synod_types::{ActorId, TxId};
 
 use crate::cli::{LogCommand, LogDeleteArgs, LogGetArgs, LogGroupArgs, LogPutArgs};
@@ -25,30 +26,24 @@ pub async fn log(command: LogCommand, json: bool) -> Result<(), Failure> {
 
 async fn put(args: LogPutArgs, json: bool) -> Result<(), Failure> {
     let client = args.network.client()?;
-    let mut readers = ids_of(&client, &args.reader).await?;
+    let (everyone, actors): (Vec<_>, Vec<_>) = args.reader.into_iter().partition(|reader| reader == EVERYONE);
+    let mut readers = ids_of(&client, &actors).await?;
+    readers.extend(everyone);
     readers.extend(args.group.iter().map(|name| format!("group:{name}")));
-    let path = match readers[..] {
-        [] => format!("/app/log/{}", args.key),
-        _ => format!("/app/log/private/{}?readers={}", args.key, readers.join(",")),
-    };
+    let path = paths::write(args.key, (!readers.is_empty()).then_some(&readers[..]));
     write(&client, Request::put(path, args.message), json.then(|| json!({"key": args.key}))).await
 }
 
 async fn delete(args: &LogDeleteArgs, json: bool) -> Result<(), Failure> {
     let key = args.key;
-    let path = if args.private { format!("/app/log/private/{key}") } else { format!("/app/log/{key}") };
-    let answer = args.network.client()?.send(Request::delete(path)).await?;
-    match answer.status {
-        404 if args.private => Err(Failure::new(
-            format!("you have no private message at key {key}"),
-            "check the key; only its author can delete a private message",
-        )),
-        404 => Err(Failure::new(
-            format!("there is no message at key {key}"),
-            "check the key, or add --private for a private message of yours",
-        )),
-        _ => print_txid(&answer, json.then(|| json!({"key": key}))),
+    let answer = args.network.client()?.send(Request::delete(paths::at_key(key, args.older.shared))).await?;
+    if is_not_found(&answer) {
+        return Err(Failure::new(
+            format!("there is no message at key {key} that you may delete"),
+            "check the key; only its author can delete a message",
+        ));
     }
+    print_txid(&answer, json.then(|| json!({"key": key})))
 }
 
 async fn set_group(args: LogGroupArgs, json: bool) -> Result<(), Failure> {
@@ -78,9 +73,9 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
     // Without a minimum transaction, read linearizably: users expect to see the latest writes of others.
     let options = ClientOptions { reads_own_writes: false, ..output::client_options() };
     let client = Client::with_options(args.network.load()?, options)?.staying_with_own_nodes();
-    let mut request = Request::get(match ids_of(&client, args.author.as_slice()).await?.pop() {
-        Some(author) => format!("/app/log/private/{}?author={author}", args.key),
-        None => format!("/app/log/{}", args.key),
+    let mut request = Request::get(match actor_ids(&Governance::new(&client), args.author.as_slice()).await?.pop() {
+        Some(author) => paths::of_author(args.key, author),
+        None => paths::at_key(args.key, args.older.shared),
     });
     if let Some(txid) = args.at_least {
         check_not_lost(&client, txid).await?;
@@ -99,19 +94,24 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
             output::json(&json!({"key": args.key, "message": String::from_utf8_lossy(&answer.body), "txid": txid}))
         }
         200 => output::verbatim(&answer.body),
-        404 if args.author.is_some() => Err(Failure::new(
+        _ if !is_not_found(&answer) => Err(refused(&answer)),
+        _ if args.author.is_some() => Err(Failure::new(
             format!("this author has no message at key {} that you may read", args.key),
             "check the key, and ask the author to add you to the readers",
         )),
-        404 => Err(Failure::new(
+        _ => Err(Failure::new(
             format!("there is no message at key {}", args.key),
             format!(
-                "add --author for a private message, or store one with synod log put --key {} --message TEXT",
+                "add --author for the message of another actor, or store one with synod log put --key {} --message TEXT",
                 args.key
             ),
         )),
-        _ => Err(refused(&answer)),
     }
+}
+
+/// A network without the adapter, and a node that does not know the path, answer with status 404 too.
+fn is_not_found(answer: &synod_client::Response) -> bool {
+    answer.error().is_some_and(|error| error.code == "KeyNotFound")
 }
 
 /// A read waits only for the seqno of `txid`, which another transaction may have.

@@ -26,6 +26,7 @@ pub mod ledger;
 pub mod ledger_copy;
 pub mod log;
 pub mod manuals;
+mod message_receipt;
 pub mod migrate;
 pub mod network;
 pub mod node;

@@ -1,4 +1,4 @@
-//! `synod receipt get|verify`. [`event_receipt`] has the receipts of single events.
+//! `synod receipt get|verify`. [`event_receipt`] has the receipts of single events, and [`message_receipt`] those of messages.
 
 use std::path::Path;
 
@@ -9,11 +9,11 @@ use synod_evm::{EventProof, Origin};
 use synod_governance::Tables;
 use synod_ledger::{CertificateRefused, CertifiedReceipt, ReceiptRefused, VerifiedReceipt, adapter_claims};
 use synod_node::{RecoveryRecord, cosigners_among};
-use synod_types::{ActorId, Digest};
+use synod_types::Digest;
 
 use crate::cli::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs};
 use crate::command::event_receipt::{self, Parsed};
-use crate::command::ledger;
+use crate::command::{ledger, message_receipt};
 use crate::failure::{Failure, Hint};
 use crate::output;
 
@@ -104,10 +104,12 @@ fn verify(args: &ReceiptVerifyArgs, json: bool) -> Result<(), Failure> {
             "hint: to verify the content, add --key KEY --message TEXT, --transaction HASH, or another option from --help"
         );
     }
+    let author = proven.as_ref().and_then(|statement| statement.facts["author"].as_str());
+    let author_line = author.map_or_else(String::new, |author| format!("author       {author}\n"));
     let words =
         proven.map_or_else(|| format!("transaction {} is in the ledger", verified.txid), |statement| statement.words);
     output::text(&format!(
-        "proves that {words}\ntransaction  {}\nwrite set    {}\nclaims       {}\nroot         {}\nsigned by    {key}{}\n{}",
+        "proves that {words}\n{author_line}transaction  {}\nwrite set    {}\nclaims       {}\nroot         {}\nsigned by    {key}{}\n{}",
         verified.txid,
         verified.write_set,
         claims.as_deref().unwrap_or("none"),
@@ -142,21 +144,11 @@ pub struct Statement {
 
 /// The statement about the content in the arguments, if the receipt proves it. `None` without content.
 fn proven(args: &ReceiptVerifyArgs, receipt: &VerifiedReceipt) -> Result<Option<Statement>, Failure> {
-    let (statements, content, hint) = match (args.key, &args.message, args.transaction) {
-        (Some(key), Some(message), _) => (
-            match args.author {
-                Some(author) => vec![private_message_written(receipt, ActorId(author.0), key, message)],
-                None => message_written(receipt, key, message),
-            },
-            format!("that this message was written at key {key}"),
-            "check that key and message exactly match those of this transaction; a private message needs --author",
-        ),
-        (Some(key), None, _) if args.deleted => (
-            vec![message_deleted(receipt, args.author.map(|author| ActorId(author.0)), key)],
-            format!("that the message at key {key} was deleted"),
-            "check the key; a private message needs --author",
-        ),
-        (_, _, Some(hash)) => (
+    if let Some(key) = args.key {
+        return message_receipt::proven(args, key, receipt).map(Some);
+    }
+    let (statements, content, hint) = match args.transaction {
+        Some(hash) => (
             transaction_executed(&args.instance, hash),
             format!("anything about the transaction {hash} on instance {}", args.instance),
             "check the hash, and set the transaction's instance with --instance",
@@ -210,44 +202,6 @@ fn proven_event(args: &ReceiptVerifyArgs, event: &EventProof, receipt: &Verified
         ));
     }
     Ok(Statement { claims, words: event_receipt::words(event), facts: json!({"event": event}) })
-}
-
-/// The statement with the claims of each block format.
-fn message_written(receipt: &VerifiedReceipt, key: u64, message: &str) -> Vec<Statement> {
-    let statement = |claims| Statement {
-        claims,
-        words: format!("this message was written at key {key} in transaction {}", receipt.txid),
-        facts: json!({"key": key, "message": message}),
-    };
-    let claims = adapter_claims(synod_log::NAME, synod_log::claims(key, message.as_bytes()));
-    synod_migrate::message_claims(key, message.as_bytes()).into_iter().chain([claims]).map(statement).collect()
-}
-
-fn private_message_written(receipt: &VerifiedReceipt, author: ActorId, key: u64, message: &str) -> Statement {
-    let id = author.to_hex();
-    Statement {
-        claims: adapter_claims(synod_log::NAME, synod_log::private_claims(author, key, message.as_bytes())),
-        words: format!("actor {id} wrote this private message at key {key} in transaction {}", receipt.txid),
-        facts: json!({"key": key, "message": message, "author": id}),
-    }
-}
-
-/// The statement about a deletion. Only a private message has an `author`.
-fn message_deleted(receipt: &VerifiedReceipt, author: Option<ActorId>, key: u64) -> Statement {
-    let txid = receipt.txid;
-    let Some(author) = author else {
-        return Statement {
-            claims: adapter_claims(synod_log::NAME, synod_log::deletion_claims(key)),
-            words: format!("the message at key {key} was deleted in transaction {txid}"),
-            facts: json!({"key": key, "deleted": true}),
-        };
-    };
-    let id = author.to_hex();
-    Statement {
-        claims: adapter_claims(synod_log::NAME, synod_log::private_deletion_claims(author, key)),
-        words: format!("actor {id} deleted its private message at key {key} in transaction {txid}"),
-        facts: json!({"key": key, "deleted": true, "author": id}),
-    }
 }
 
 /// The statements for each possible outcome of the transaction.
@@ -354,7 +308,7 @@ fn unhex(bytes: Vec<u8>) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use synod_types::{Seqno, TxId, View};
+    use synod_types::{ActorId, Seqno, TxId, View};
 
     use super::*;
     use crate::cli::{Cli, Command};
@@ -371,30 +325,45 @@ mod tests {
         proven(&args, &receipt).map(|proven| proven.map(|it| it.words)).map_err(|failure| failure.to_string())
     }
 
+    const AUTHOR: ActorId = ActorId([7; 32]);
+
     #[test]
     fn a_receipt_proves_its_message_and_no_other() {
-        let claims = adapter_claims("log", synod_log::claims(70, b"hello"));
+        let claims = adapter_claims("log", synod_log::claims(AUTHOR, 70, b"hello"));
+        let content = format!("--author {AUTHOR} --key 70 --message hello");
         let words = "this message was written at key 70 in transaction 2.3";
-        assert_eq!(judge(claims, "--key 70 --message hello"), Ok(Some(words.into())));
+        assert_eq!(judge(claims, &content), Ok(Some(words.into())));
         assert_eq!(judge(claims, ""), Ok(None));
-        for other in ["--key 71 --message hello", "--key 70 --message hallo"] {
-            let told = judge(claims, other).unwrap_err();
+        for (right, wrong) in [("--key 70", "--key 71"), ("hello", "hallo"), ("--author 07", "--author 08")] {
+            let told = judge(claims, &content.replace(right, wrong)).unwrap_err();
             assert!(told.contains("does not prove that this message") && told.contains("hint: "), "{told}");
         }
         // The digest of the log without the adapter's name.
-        assert!(judge(synod_log::claims(70, b"hello"), "--key 70 --message hello").is_err());
+        assert!(judge(synod_log::claims(AUTHOR, 70, b"hello"), &content).is_err());
+    }
+
+    #[test]
+    fn a_shared_message_passes_for_no_author() {
+        let claims = adapter_claims("log", synod_log::shared_claims(70, b"hello"));
+        let words = "this shared message was written at key 70 in transaction 2.3";
+        assert_eq!(judge(claims, "--key 70 --message hello"), Ok(Some(words.into())));
+        assert!(judge(claims, &format!("--author {AUTHOR} --key 70 --message hello")).is_err());
     }
 
     #[test]
     fn a_deletion_is_not_an_empty_message() {
-        let claims = adapter_claims("log", synod_log::deletion_claims(70));
+        let of_author =
+            |claims, options: &str| judge(adapter_claims("log", claims), &format!("--author {AUTHOR} {options}"));
+        let claims = synod_log::deletion_claims(AUTHOR, 70);
         let words = "the message at key 70 was deleted in transaction 2.3";
-        assert_eq!(judge(claims, "--key 70 --deleted"), Ok(Some(words.into())));
-        let private = format!("--key 70 --deleted --author {}", B256::repeat_byte(7));
-        for other in ["--key 71 --deleted", "--key 70 --message=", &private] {
-            assert!(judge(claims, other).is_err(), "{other}");
+        assert_eq!(of_author(claims, "--key 70 --deleted"), Ok(Some(words.into())));
+        for other in ["--key 71 --deleted", "--key 70 --message="] {
+            assert!(of_author(claims, other).is_err(), "{other}");
         }
-        assert!(judge(adapter_claims("log", synod_log::claims(70, b"")), "--key 70 --deleted").is_err());
+        for other in [synod_log::claims(AUTHOR, 70, b""), synod_log::shared_deletion_claims(70)] {
+            assert!(of_author(other, "--key 70 --deleted").is_err());
+        }
+        assert!(judge(adapter_claims("log", synod_log::shared_deletion_claims(70)), "--key 70 --deleted").is_ok());
         for incomplete in ["--key 70", "--deleted", "--key 70 --deleted --message hello"] {
             let line = format!("synod receipt verify r {incomplete}");
             assert!(Cli::try_parse_from(line.split_whitespace()).is_err(), "{incomplete}");

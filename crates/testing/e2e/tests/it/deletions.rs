@@ -26,24 +26,19 @@ fn a_deleted_message_has_a_receipt_and_reaches_the_feed() {
         let page = run(number, "feed --only log --json").succeeded().json();
         page["changes"].as_array().unwrap().iter().map(|change| change["data"].clone()).collect()
     };
-    run(1, "log put --key 7 --message public").succeeded();
-    run(1, "log put --key 7 --message private --reader member-2").succeeded();
-    let author = feed(2)[1]["author"].clone();
-    assert!(run(2, "log delete --key 7 --private").stderr.contains("you have no private message at key 7"));
+    run(1, "log put --key 7 --message sold --reader member-2").succeeded();
+    let author = feed(2)[0]["author"].clone();
+    assert!(run(2, "log delete --key 7").stderr.contains("no message at key 7 that you may delete"));
 
-    for (deleter, option, content) in [(3, "", String::new()), (1, "--private", format!("--author {author}"))] {
-        let txid = run(deleter, &format!("log delete --key 7 {option}")).succeeded().stdout;
-        run(deleter, &format!("receipt get {} --out receipt-{deleter}", txid.trim())).succeeded();
-        sandbox
-            .shell(&format!("synod receipt verify $SYNOD_DIR/receipt-{deleter} --key 7 --deleted {content}"))
-            .succeeded();
-    }
+    let txid = run(1, "log delete --key 7").succeeded().stdout;
+    run(1, &format!("receipt get {} --out receipt", txid.trim())).succeeded();
+    run(1, "receipt verify receipt --key 7 --deleted").succeeded();
+    run(3, &format!("receipt verify receipt --key 7 --deleted --author {author}")).succeeded();
     for command in ["log get --key 7", "log get --key 7 --author member-1", "log delete --key 7"] {
-        assert!(run(2, command).stderr.contains("no message at key 7"), "{command}");
+        assert!(run(1, command).stderr.contains("no message at key 7"), "{command}");
     }
-    let deleted = |author| json!({"author": author, "key": "7", "message": "", "encoding": "utf8", "deleted": true});
-    assert_eq!(feed(2), [deleted(Value::Null), deleted(author)]);
-    assert_eq!(feed(3), [deleted(Value::Null)]);
+    assert_eq!(feed(2), [json!({"author": author, "key": "7", "message": "", "encoding": "utf8", "deleted": true})]);
+    assert!(feed(3).is_empty());
 }
 
 #[test]

@@ -58,7 +58,7 @@ fn receipts_audits_replay_backup_and_recovery_span_the_switch() {
     let path = |name: &str| folder.join(name).display().to_string();
     for (txid, message) in [(&before, "before"), (&after, "after"), (&salted, "salted")] {
         sandbox.synod(&["receipt", "get", txid, "--out", &path(message)]).succeeded();
-        independent(&path(message), &path("switching/service.crt"), message).succeeded();
+        independent(&path(message), &path("switching/service.crt"), None, message).succeeded();
     }
     run("synod identity new --name Eve --out eve");
     fs::write(

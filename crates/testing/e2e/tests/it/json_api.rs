@@ -97,7 +97,8 @@ fn programs_write_read_and_prove() {
     let written = api.ok(&request, json!({"message": "grüße"}));
     assert_eq!(api.ok(&request, json!({"message": "grüße"})), written);
     api.refuses(&request, json!({"message": "other"}), 422, "RequestIdReused");
-    assert_eq!(member.get("/v1/log/18446744073709551615")["message"], "grüße");
+    assert_eq!(api.get("/v1/log/18446744073709551615")["message"], "grüße");
+    member.refuses("GET /v1/log/18446744073709551615?author=participant-1", Value::Null, 404, "KeyNotFound");
     let txid = written["txid"].as_str().unwrap();
     assert_eq!(api.get(&format!("/v1/transactions/{txid}"))["status"], "Committed");
     api.verify(&api.get(&format!("/v1/receipts/{txid}")), "--key 18446744073709551615 --message grüße");
@@ -106,8 +107,8 @@ fn programs_write_read_and_prove() {
     assert_eq!((&binary["message"], &binary["encoding"]), (&json!("/wA="), &json!("base64")));
 
     let [author, reader] = [&api, &member].map(|api| api.get("/v1/constitution")["actor"].clone());
-    let private = format!("/v1/private-log/2?author={}", author.as_str().unwrap());
-    api.ok("PUT /v1/private-log/2", json!({"message": "price", "readers": ["group:buyers"]}));
+    let private = format!("/v1/log/2?author={}", author.as_str().unwrap());
+    api.ok("PUT /v1/log/2", json!({"message": "price", "readers": ["group:buyers"]}));
     member.refuses(&format!("GET {private}"), Value::Null, 404, "KeyNotFound");
     api.ok("PUT /v1/groups/buyers", json!({"actors": [reader]}));
     assert_eq!(member.get(&private)["message"], "price");
@@ -118,8 +119,8 @@ fn programs_write_read_and_prove() {
     api.ok("PUT /v1/log/1", json!({"message": "later"}));
     assert_eq!(api.ok(&deletion, Value::Null), deleted);
     assert_eq!(api.get("/v1/log/1")["message"], "later", "a retry deletes nothing");
-    member.refuses("DELETE /v1/private-log/2", Value::Null, 404, "KeyNotFound");
-    api.ok("DELETE /v1/private-log/2", Value::Null);
+    member.refuses("DELETE /v1/log/2", Value::Null, 404, "KeyNotFound");
+    api.ok("DELETE /v1/log/2", Value::Null);
     member.refuses(&format!("GET {private}"), Value::Null, 404, "KeyNotFound");
 
     let expiring = |expires_at: u64| json!({"content": "YmlsbA==", "holders": [reader], "expires_at": expires_at});
@@ -144,6 +145,8 @@ fn programs_write_read_and_prove() {
         ("GET /v1/log/7", Value::Null, 404, "KeyNotFound"),
         ("GET /v1/log/-1", Value::Null, 400, "RequestNotValid"),
         ("GET /v1/log/1?key=2", Value::Null, 400, "RequestNotValid"),
+        ("GET /v1/log/1?shared=true", Value::Null, 404, "KeyNotFound"),
+        ("GET /v1/log/1?shared=true&author=member-1", Value::Null, 400, "RequestNotValid"),
         ("PUT /v1/log/1", json!(["hello"]), 400, "RequestNotValid"),
         ("PUT /v1/log/1", json!({"message": "x".repeat(70_000)}), 413, "MessageTooLarge"),
         ("PUT /v1/groups/a%20HTTP%2F1.1%0D%0A", json!({"actors": []}), 400, "RequestNotValid"),
@@ -167,7 +170,7 @@ fn certified_receipts_are_verified_across_a_handover() {
         let written = api.ok("PUT /v1/log/1", json!({"message": "sold"}));
         format!("/v1/receipts/{}", written["txid"].as_str().unwrap())
     };
-    let options = format!("--cosigners {first} --key 1 --message sold");
+    let options = format!("--cosigners {first} --key 1 --message sold --identity members/member-1");
 
     let before = write();
     let fetched = api.get(&format!("{before}?certified=true"));

@@ -112,8 +112,8 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
     all.at("east", r#"sed 's/"key": *"[^"]*"/"key": "absent.key"/' network.json > keyless.json"#).succeeded();
     assert!(all.at("east", "synod doctor --nodes keyless.json").stdout.contains("absent.key"));
     all.retry("east", "SYNOD_IDENTITY=desk synod doctor --nodes keyless.json");
-    all.at("east", "synod log put --key 1 --message moored").succeeded();
-    assert_eq!(all.at("south", "synod log get --key 1").succeeded().stdout, "moored\n");
+    all.at("east", "synod log put --key 1 --message moored --reader everyone").succeeded();
+    assert_eq!(all.at("south", "synod log get --key 1 --author east").succeeded().stdout, "moored\n");
     all.at("south", "synod constitution diff accepted-constitution.toml").succeeded();
 
     let invited = all.at("south", "synod network invite ../west/west.application.toml").succeeded().stdout;
@@ -129,7 +129,7 @@ fn three_organisations_found_a_network_and_a_fourth_joins() {
     wait_until("the fourth node votes", || {
         all.at("north", "synod node status | grep -E '^ *4 +follower'").status.eq(&0).then_some(())
     });
-    assert_eq!(all.at("west", "synod log get --key 1").succeeded().stdout, "moored\n");
+    assert_eq!(all.at("west", "synod log get --key 1 --author east").succeeded().stdout, "moored\n");
     all.retry("west", "synod share show safe/share.key --ledger node");
     // East has not accepted the new invitation.
     all.retry("east", "synod doctor | grep 'node.toml lacks the voter 4'");
@@ -152,9 +152,9 @@ fn safes_and_backups_alone_recover_a_new_network() {
     }
     all.at("north", "synod network found --name harbours ../*/*.application.toml").succeeded();
     let nodes = founders.map(|name| all.accept_and_run(name, INVITATION));
-    all.retry("north", "synod log put --key 1 --message moored");
+    all.retry("north", "synod log put --key 1 --message moored --reader everyone");
     for name in founders {
-        all.retry(name, "synod log get --key 1 | grep -x moored");
+        all.retry(name, "synod log get --key 1 --author north | grep -x moored");
         all.retry(name, &format!("synod backup ../{name}-backup --node node"));
     }
     all.at("client", "cp ../north/network.json ../north/service.crt ../north/desk.* .").succeeded();
@@ -334,8 +334,8 @@ fn the_recommended_constitutions_found_working_networks() {
         let in_force = all.at("north", "synod constitution show").succeeded().stdout;
         assert_eq!(in_force.contains("\nsigned_requests = true"), kind != "trial", "{in_force}");
 
-        all.retry("south", "synod log put --key 1 --message moored > txid");
-        all.retry("east", "synod log get --key 1 | grep -x moored");
+        all.retry("south", "synod log put --key 1 --message moored --reader east > txid");
+        all.retry("east", "synod log get --key 1 --author south | grep -x moored");
         if kind != "trial" {
             all.retry("south", "synod receipt get $(cat txid) --certified --out receipt.bin");
             let verified = all.at("south", "synod receipt verify receipt.bin --genesis node/ledger").succeeded().stdout;
@@ -355,7 +355,7 @@ fn organisations_without_a_node_found_and_join() {
     all.at("north", "synod network found --name harbours ../south/*.application.toml").succeeded();
     let _north = all.accept("north", INVITATION);
     all.at("south", &format!("synod network accept --yes {INVITATION}")).succeeded();
-    all.retry("south", "synod log put --key 1 --message moored");
+    all.retry("south", "synod log put --key 1 --message moored --reader everyone");
 
     let invited = all.at("south", "synod network invite ../customs/customs.application.toml").succeeded().stdout;
     let accept = format!("synod network accept --yes --join ../south/{}", invited.trim());
@@ -366,7 +366,7 @@ fn organisations_without_a_node_found_and_join() {
     for member in ["north", "south"] {
         all.at(member, "synod ballot submit 1 accept").succeeded();
     }
-    assert_eq!(all.at("customs", "synod log get --key 1").succeeded().stdout, "moored\n");
+    assert_eq!(all.at("customs", "synod log get --key 1 --author south").succeeded().stdout, "moored\n");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Reader sets on a running network: private messages, their receipts, and logins.
+//! Reader sets on a running network: messages, their receipts, and logins.
 
 use synod_e2e::Sandbox;
 
@@ -26,6 +26,14 @@ fn private_messages_and_receipts_reach_only_readers() {
 
     as_member(1, "log group banks member-3").succeeded();
     assert_eq!([get(2).status, get(3).status], [1, 0]);
+
+    let txid = as_member(1, "log put --key 7 --message published --reader everyone").succeeded().stdout;
+    assert_eq!(get(2).succeeded().stdout, "published\n");
+    as_member(2, &format!("receipt get {}", txid.trim())).succeeded();
+    as_member(1, "log put --key 7 --message own").succeeded();
+    as_member(2, "log put --key 7 --message forged").succeeded();
+    assert_eq!(as_member(1, "log get --key 7").succeeded().stdout, "own\n");
+    assert_eq!([get(2).status, get(3).status], [1, 1]);
 }
 
 #[test]

@@ -18,12 +18,17 @@ fn receipts_verify_offline_with_synod_and_ccf() {
     let service = sandbox.dir.join("service.crt");
     let service = service.to_str().expect("a plain path").to_owned();
 
+    let identity = sandbox.dir.join("participants/participant-1.crt");
+    let shown =
+        sandbox.synod(&["identity", "show", identity.to_str().expect("a plain path"), "--json"]).succeeded().json();
+    let author = shown["certificates"][0]["id"].as_str();
+
     let stopped = sandbox.stop();
     let verify = |file: &str| run(["receipt", "verify", file, "--service", &service]);
     let verified = verify(path).succeeded();
     assert!(verified.stdout.contains(&txid), "the receipt names its transaction: {}", verified.stdout);
-    independent(path, &service, "hello").succeeded();
-    assert_ne!(independent(path, &service, "hallo").status, 0, "the receipt is of this message and no other");
+    independent(path, &service, author, "hello").succeeded();
+    assert_ne!(independent(path, &service, author, "hallo").status, 0, "the receipt is of this message and no other");
 
     let bytes = std::fs::read(&file).expect("the receipt is readable");
     for place in (0..bytes.len()).step_by(bytes.len() / 24) {
@@ -53,9 +58,10 @@ fn receipts_prove_only_their_content() {
     let message = sandbox.synod(&["log", "put", "--key", "70", "--message", "hello"]).succeeded();
     let message = message.stdout.trim();
     let proven = verify(message, "--key 70 --message hello").succeeded().stdout;
-    let words = format!("proves that this message was written at key 70 in transaction {message}\n");
+    let words = format!("proves that this message was written at key 70 in transaction {message}\nauthor ");
     assert!(proven.starts_with(&words), "{proven}");
     refused(message, "--key 70 --message hallo");
+    refused(message, r#"--key 70 --message hello --identity "$SYNOD_DIR/members/member-1""#);
 
     // A transfer of nothing, whose signature is of no known key: r and s are 1.
     let raw = format!("0xe1808082520894{}8080820a950101", "11".repeat(20));
@@ -97,11 +103,11 @@ fn entry(dir: &Path, root: &Value) -> Option<Value> {
     entries.find(|entry| entry["block"]["root"] == *root)
 }
 
-/// Verifies with the Python package `ccf` that `message` was written at key 7.
-pub fn independent(file: &str, service: &str, message: &str) -> Finished {
+/// Verifies with the Python package `ccf` that `message` was written at key 7. A shared message has no `author`.
+pub fn independent(file: &str, service: &str, author: Option<&str>, message: &str) -> Finished {
     let python = synod_tools::python();
     let folder = python.ancestors().nth(3).expect("venv/bin/python lies in the tools' folder");
     let mut command = Command::new(python);
-    command.arg(folder.join("verify-receipt.py")).args([file, service, "7", message]);
+    command.arg(folder.join("verify-receipt.py")).args([file, service, "7", message]).args(author);
     command.output().expect("python runs").into()
 }

@@ -1,4 +1,5 @@
-//! An organisation writes a public and a private message, and deletes both. Networks of earlier protocols refuse that.
+//! An organisation writes a message for a reader, which has a message of its own at that key. Both delete theirs. Networks of earlier
+//! protocols refuse that, and share the second message.
 
 use synod_log::NAME;
 
@@ -10,24 +11,24 @@ use crate::users::{Http, Task, User};
 pub async fn run(task: &Task<'_>) -> Checked {
     let author = task.user(0);
     let reader = task.user(1);
-    let public = KEY.to_string();
-    let private = format!("private/{KEY}");
-    let of_author = format!("{private}?author={}", author.actor.id.to_hex());
+    let plain = KEY.to_string();
+    // This path means the caller's own message under every protocol.
+    let own = format!("private/{KEY}");
+    let of_author = format!("{own}?author={}", author.actor.id.to_hex());
     let given_up = task.world().probes.given_up;
 
-    let for_reader = format!("{private}?readers={}", reader.actor.id.to_hex());
-    for target in [&public, &for_reader] {
-        expect(author, &Http::put(NAME, target, format!("{MARKER} message")), &[200]).await?;
+    let for_reader = format!("{own}?readers={}", reader.actor.id.to_hex());
+    for (writer, target) in [(reader, &plain), (author, &for_reader)] {
+        expect(writer, &Http::put(NAME, target, format!("{MARKER} message")), &[200]).await?;
     }
     think(task, STEPS).await;
     if !has_deletions(&task.world()) {
-        expect(author, &Http::delete(NAME, &public), &[405]).await?;
-        return expect(reader, &Http::get(NAME, &public), &[200]).await;
+        expect(author, &Http::delete(NAME, &plain), &[405]).await?;
+        return expect(reader, &Http::get(NAME, &plain), &[200]).await;
     }
-    expect(reader, &Http::delete(NAME, &private), &[404]).await?;
-    expect(reader, &Http::get(NAME, &of_author), &[200]).await?;
 
-    for (deleter, target) in [(reader, &public), (author, &private)] {
+    for (deleter, target) in [(reader, &plain), (author, &own)] {
+        expect(reader, &Http::get(NAME, &of_author), &[200]).await?;
         // After a long outage, or with a liar, a deletion may run twice. The second one finds no message.
         expect(deleter, &Http::delete(NAME, target), &[200, 404]).await?;
         task.world().probes.messages_deleted += 1;
@@ -38,7 +39,7 @@ pub async fn run(task: &Task<'_>) -> Checked {
     // A write that its user has given up and sent again may still have run after the deletion.
     let statuses: &[u16] = if task.world().probes.given_up == given_up { &[404] } else { &[200, 404] };
     for user in [author, reader] {
-        expect(user, &Http::get(NAME, &public), statuses).await?;
+        expect(user, &Http::get(NAME, &plain), statuses).await?;
         expect(user, &Http::get(NAME, &of_author), statuses).await?;
     }
     Ok(())

@@ -409,7 +409,7 @@ impl<'a> Replay<'a> {
                 }
                 Some(_) => {}
             }
-            self.check_random(asked.calls.iter().zip(&answer.replies), answer.txid)?;
+            self.check_random(asked.actor.id, asked.calls.iter().zip(&answer.replies), answer.txid)?;
         }
         for (id, submitted) in &self.audit.history.submitted {
             let Some(txid) = submitted.txid else { continue };
@@ -425,15 +425,28 @@ impl<'a> Replay<'a> {
     }
 
     /// Checks that the receipt of a random draw claims the bytes in the response.
-    fn check_random<'c>(&self, calls: impl Iterator<Item = (&'c Call, &'c Reply)>, last: TxId) -> Checked {
+    fn check_random<'c>(
+        &self,
+        actor: ActorId,
+        calls: impl Iterator<Item = (&'c Call, &'c Reply)>,
+        last: TxId,
+    ) -> Checked {
         let writes: Vec<_> = calls.filter(|(call, _)| call.writes()).collect();
         for (back, (call, reply)) in writes.iter().rev().enumerate() {
             let seqno = Seqno(last.seqno.0 - back as u64);
+            // Before revision 2 of the log, these messages are shared, and so are their receipts.
+            let claims = |key, message: &[u8]| {
+                if reply.is_private {
+                    synod_log::claims(actor, key, message)
+                } else {
+                    synod_log::shared_claims(key, message)
+                }
+            };
             let claimed = match call {
-                Call::Put { key, message } => synod_log::claims(*key, message.as_bytes()),
+                Call::Put { key, message } => claims(*key, message.as_bytes()),
                 Call::Random { key } => {
                     let drawn = std::str::from_utf8(&reply.body).ok().and_then(Digest::from_hex).unwrap_or_default();
-                    synod_log::claims(*key, &drawn.0)
+                    claims(*key, &drawn.0)
                 }
                 Call::Count { .. } | Call::Malformed | Call::Panics | Call::Heavy => continue,
             };

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use synod_e2e::{Options, Sandbox};
+use synod_e2e::{Options, Sandbox, wait_until};
 
 /// Four organisations with one node each. They have chosen a quota of payloads, and that payloads do not expire.
 fn older_network(folder: &Path) -> Sandbox {
@@ -16,6 +16,7 @@ fn older_network(folder: &Path) -> Sandbox {
         text += &format!("[[member]]\nname = '{name}'\ncertificate_file = '{name}.crt'\n");
     }
     text += "[[adapter]]\nname = 'payloads'\nsettings = '{\"quota_mib\": 7, \"expiry\": false}'\n";
+    text += "[[adapter]]\nname = 'log'\nsettings = ''\n";
     let file = folder.join("older.toml");
     fs::write(&file, text).unwrap();
     let identity = folder.join("m1");
@@ -35,6 +36,10 @@ fn an_older_network_gets_the_defaults_by_one_vote() {
     let accept =
         |id: &Value| run(&format!("for m in m1 m2 m3; do synod ballot submit {id} accept --identity $m || exit; done"));
 
+    run("synod log put --key 7 --message shared --identity m2").succeeded();
+    run("synod log put --key 7 --message own --reader m3 && synod log delete --key 7 --shared=false").succeeded();
+    assert_eq!(run("synod log get --key 7").succeeded().stdout, "shared\n");
+
     let printed = run("synod proposal defaults > defaults.toml").succeeded();
     assert_eq!(printed.stderr.matches("synod share new --owner").count(), 4, "{}", printed.stderr);
     assert!(accept(&submit("defaults.toml")).succeeded().stdout.contains("proposal 1 accepted"));
@@ -50,6 +55,12 @@ fn an_older_network_gets_the_defaults_by_one_vote() {
         assert!(in_force.contains(setting), "{setting}: {in_force}");
     }
     assert_eq!(run("synod proposal defaults --json").succeeded().json()["actions"], json!([]));
+
+    wait_until("the log has its new revision", || run("synod log get --key 7").stderr.find("MessageShared"));
+    run("synod log put --key 7 --message own").succeeded();
+    assert_eq!(run("synod log get --key 7 && synod log get --key 7 --shared").succeeded().stdout, "own\nshared\n");
+    run("synod log delete --key 7 --shared --identity m2").succeeded();
+    assert!(run("synod log get --key 7 --identity m2").stderr.contains("there is no message at key 7"));
 
     // One change of the quota is submitted, one signed offline, and one only copied, before another is accepted.
     let action = |key: &str| format!("[[action]]\naction = 'set_adapter'\nname = 'payloads'\n{key}\n");

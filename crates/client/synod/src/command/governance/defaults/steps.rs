@@ -162,7 +162,12 @@ fn ethereum_revision(network: &Network, _: &[Action]) -> Vec<Finding> {
 fn log_settings(network: &Network, _: &[Action]) -> Vec<Finding> {
     let effects = [
         ("deletions", "Actors can delete their messages."),
-        ("revision", "A subscriber learns that it has lost a message, if the author removes it from the readers."),
+        (
+            "revision",
+            "A new message belongs to its author, and only the author reads it unless it names readers. Programs that share \
+             messages must name readers and authors, and read the earlier shared messages with --shared. A subscriber learns \
+             when an author removes it from the readers. Members cannot go back.",
+        ),
     ];
     add_missing_keys(network, synod_log::NAME, synod_log::with_defaults, &effects)
 }

@@ -1,4 +1,4 @@
-//! Private messages: their author names the readers.
+//! Messages and their readers. Only its author reads a message, unless it lists readers.
 //!
 //! Each author has its own keys. In a shared space, a write could destroy a hidden message, and the refund of state would
 //! reveal its size.
@@ -6,8 +6,9 @@
 use std::convert::Infallible;
 
 use bytes::Bytes;
+use synod_crypto::sha256;
 use synod_kv::{Lookup, Map, MapName, State, Tx, Value};
-use synod_types::ActorId;
+use synod_types::{ActorId, Digest};
 use synod_worker::{Group, Readers, may_read};
 
 use crate::Refusal;
@@ -15,26 +16,62 @@ use crate::Refusal;
 /// The messages by author and key.
 pub static MESSAGES: Map<(ActorId, u64), Value> = Map::from_static("log.private");
 
-/// The readers of each message, as the author has listed them.
+/// The readers of each message, as the author has listed them. From revision 2 on, a message without readers has no entry.
 static READERS: Map<(ActorId, u64), Value> = Map::from_static("log.readers");
 
 const GROUPS: MapName = MapName::from_static("log.groups");
 
-/// Stores a message. `readers` is a list with commas, of actor IDs, `group:NAME` and `everyone`.
-pub fn put(tx: &mut Tx<'_>, author: ActorId, key: u64, readers: &str, message: &[u8]) -> Result<(), Refusal> {
-    reader_set(author, readers).ok_or(Refusal::ReadersInvalid)?;
-    READERS.put(tx, &(author, key), &Value::new(readers.as_bytes()));
+/// The reader that publishes a message to all members and participants.
+pub const EVERYONE: &str = "everyone";
+
+/// The digest in the receipt of a write: SHA-256(`synod log private message v1` || author, 32 B || key, 8 B, big-endian || message).
+///
+/// ```
+/// use synod_types::ActorId;
+///
+/// let digest = synod_log::claims(ActorId([1; 32]), 7, b"hello");
+/// assert_ne!(digest, synod_log::claims(ActorId([2; 32]), 7, b"hello"));
+/// ```
+pub fn claims(author: ActorId, key: u64, message: &[u8]) -> Digest {
+    sha256(&[b"synod log private message v1", &author.0, &key.to_be_bytes(), message])
+}
+
+/// Stores a message, and returns the digest for its receipt. `readers` is a list with commas, of actor IDs, `group:NAME` and
+/// [`EVERYONE`]. It replaces the readers of an earlier message.
+pub fn put(
+    tx: &mut Tx<'_>,
+    author: ActorId,
+    key: u64,
+    readers: Option<&str>,
+    message: &[u8],
+) -> Result<Digest, Refusal> {
+    match readers {
+        Some(readers) => {
+            reader_set(author, readers).ok_or(Refusal::ReadersInvalid)?;
+            READERS.put(tx, &(author, key), &Value::new(readers.as_bytes()));
+        }
+        None => remove_readers(tx, author, key),
+    }
     MESSAGES.put(tx, &(author, key), &Value::new(message));
-    Ok(())
+    Ok(claims(author, key, message))
 }
 
 /// The message of `author` at `key`, if there is one that `reader` may read.
 pub fn get(state: &State, reader: ActorId, author: ActorId, key: u64) -> Option<Bytes> {
-    let readers = readers(state, author, key)?;
-    if !is_reader(state, reader, author, &readers) {
+    if reader != author && !is_reader(state, reader, author, &readers(state, author, key)?) {
         return None;
     }
     Some(MESSAGES.get(state, &(author, key)).ok()??.to_bytes())
+}
+
+/// Whether `author` has a message at `key`. Only the author may learn this.
+pub fn exists(view: &impl Lookup, author: ActorId, key: u64) -> bool {
+    MESSAGES.has(view, &(author, key))
+}
+
+/// Whether this list of `readers` publishes a message.
+pub fn lists_everyone(readers: &str) -> bool {
+    readers.trim().split_terminator(',').any(|reader| reader == EVERYONE)
 }
 
 /// Whether `reader` may read a message of `author` with this stored list of `readers`.
@@ -44,7 +81,7 @@ pub fn is_reader(state: &State, reader: ActorId, author: ActorId, readers: &Valu
     matches!(may_read(state, reader, reader_set, Err), Ok(true))
 }
 
-/// The stored list of a message's readers. `None` if there is no message.
+/// The stored list of a message's readers. `None` if there is no message, or it has no list.
 pub fn readers(view: &impl Lookup, author: ActorId, key: u64) -> Option<Value> {
     READERS.get(view, &(author, key)).ok()?
 }
@@ -55,12 +92,17 @@ pub fn group_actors(view: &impl Lookup, owner: ActorId, name: &str) -> Vec<Actor
     actors.as_slice().as_chunks().0.iter().copied().map(ActorId).collect()
 }
 
-/// Removes a message, and returns its list of readers. `None` if there is no message.
-pub fn remove(tx: &mut Tx<'_>, author: ActorId, key: u64) -> Option<Value> {
-    let readers = readers(tx, author, key)?;
-    READERS.remove(tx, &(author, key));
+/// Removes a message and its list of readers.
+pub fn remove(tx: &mut Tx<'_>, author: ActorId, key: u64) {
+    remove_readers(tx, author, key);
     MESSAGES.remove(tx, &(author, key));
-    Some(readers)
+}
+
+/// The removal of an absent entry would still take room in the ledger.
+fn remove_readers(tx: &mut Tx<'_>, author: ActorId, key: u64) {
+    if READERS.has(tx, &(author, key)) {
+        READERS.remove(tx, &(author, key));
+    }
 }
 
 /// Replaces a group of `owner`. `actors` is a list of actor IDs, with commas.
@@ -75,7 +117,7 @@ pub fn set_group(tx: &mut Tx<'_>, owner: ActorId, name: &str, actors: &[u8]) -> 
 fn reader_set(author: ActorId, readers: &str) -> Option<Vec<Readers<Infallible>>> {
     let mut reader_set = list(readers, READERS_MAX, |reader| match reader.strip_prefix("group:") {
         Some(name) => group(author, name).map(Readers::Group),
-        None if reader == "everyone" => Some(Readers::Everyone),
+        None if reader == EVERYONE => Some(Readers::Everyone),
         None => ActorId::from_hex(reader).map(Readers::Actor),
     })?;
     reader_set.push(Readers::Actor(author));
