@@ -59,10 +59,9 @@ fn the_governance_example_ends_with_equal_constitutions() {
     assert_eq!(comparable_lines(&at_the_end), comparable_lines(&live));
 }
 
-/// The service key may rotate after the last decision. Nodes report the state of hybrid keys apart from the constitution.
+/// The service key may rotate after the last decision.
 fn comparable_lines(constitution: &str) -> Vec<&str> {
-    let differing = ["rotations = ", "hybrid_keys = ", "encryption_key = "];
-    constitution.lines().filter(|line| !differing.iter().any(|key| line.starts_with(key))).collect()
+    constitution.lines().filter(|line| !line.starts_with("rotations = ")).collect()
 }
 
 /// `TXID\tproposal ID STATUS\tTITLE`
