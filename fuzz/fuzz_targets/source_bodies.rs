@@ -9,15 +9,15 @@ use std::io::Write as _;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use libfuzzer_sys::fuzz_target;
-use synod_companion::sources::Selection;
+use synod_companion::sources::{Selection, gunzip};
 use synod_fuzz::seeds;
 use synod_types::limits::SOURCE_RESPONSE_BYTES_MAX;
 
 fuzz_target!(init: seeds::write(valid_inputs), |input: &[u8]| {
     let [pointer, body] = seeds::split(input)[..] else { return };
-    for is_gzip in [false, true] {
+    for body in [Ok(body.to_vec().into()), gunzip(body, 1 << 20)].into_iter().flatten() {
         let pointer = String::from_utf8_lossy(pointer).into_owned();
-        let selection = Selection { body: body.to_vec().into(), is_gzip, bytes_max: 1 << 20, pointer };
+        let selection = Selection { body, pointer };
         if let Ok(value) = selection.value() {
             assert!(value.len() <= SOURCE_RESPONSE_BYTES_MAX);
         }

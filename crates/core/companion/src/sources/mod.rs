@@ -13,6 +13,7 @@
 
 mod approval;
 mod copies;
+mod gzip;
 mod query;
 mod selection;
 mod turns;
@@ -28,6 +29,7 @@ use synod_types::{AdapterId, Decode, Time};
 use synod_worker::sources::{Asked, Failure, Fetched, FirstAsked, normalised_decimal};
 
 use self::approval::source_for;
+pub use self::gzip::gunzip;
 pub use self::query::SourcesQuery;
 use self::query::{KIT_NAME, Listed, Questions, answer};
 pub use self::selection::Selection;

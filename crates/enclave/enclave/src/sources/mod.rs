@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_companion::sources::{Selection, SourcesQuery};
+use synod_companion::sources::{Selection, SourcesQuery, gunzip};
 use synod_companion::{Attempt, Fetch};
 use synod_jail::WorkerHandle;
 use synod_transport::{Calendar, Connections, HttpResponse, Lock};
@@ -70,11 +70,19 @@ impl Sources {
         let has_echo = |text: &[u8]| {
             client.login.is_echoed_in(text) || bearer.as_ref().is_some_and(|bearer| echoes(text, &bearer.header))
         };
-        if has_echo(&response.body) {
+        let is_gzip = response.is_gzip();
+        let body = if is_gzip { gunzip(&response.body, source.response_bytes_max) } else { Ok(response.body.into()) };
+        if body.as_ref().is_ok_and(|body| has_echo(body)) {
             return Err(Failure::CredentialEchoed.into());
         }
-        let (body, failure) = match self.content(fetch, response).await {
-            // The body may have hidden it by compression, or by the escapes of XML.
+        let content = match body {
+            body if status >= 300 => Ok(body.unwrap_or_default()),
+            Ok(body) if fetch.selects_value => self.select(fetch, body).await,
+            _ if is_gzip && !fetch.selects_value => Err(Failure::Interrupted),
+            body => body,
+        };
+        let (body, failure) = match content {
+            // The body may have hidden it by the escapes of XML.
             Ok(value) if has_echo(&value) => return Err(Failure::CredentialEchoed.into()),
             Ok(value) => (value, None),
             Err(failure) => (Bytes::new(), Some(failure)),
@@ -102,18 +110,9 @@ impl Sources {
         Ok((bearer, certificate, response))
     }
 
-    /// What the report contains of a response.
-    async fn content(&self, fetch: &Fetch, response: HttpResponse) -> Result<Bytes, Failure> {
-        let is_gzip = response.is_gzip();
-        let body = Bytes::from(response.body);
-        if response.status >= 300 {
-            return Ok(body);
-        }
-        if !fetch.selects_value {
-            return if is_gzip { Err(Failure::Interrupted) } else { Ok(body) };
-        }
-        let pointer = fetch.question.pointer.clone();
-        let selection = Selection { body, is_gzip, bytes_max: fetch.source.response_bytes_max, pointer };
+    /// Lets the worker select the value that the question wants.
+    async fn select(&self, fetch: &Fetch, body: Bytes) -> Result<Bytes, Failure> {
+        let selection = Selection { body, pointer: fetch.question.pointer.clone() };
         let selected = self.worker.inquire(SourcesQuery::Select(selection).into(), |answer| Selection::read(&answer));
         selected.await.map_err(|_| Failure::Interrupted)?
     }

@@ -6,10 +6,7 @@
 mod xml;
 mod xpath;
 
-use std::io::Read as _;
-
 use bytes::Bytes;
-use flate2::read::MultiGzDecoder;
 use synod_types::codec::field::{Blob, Text};
 use synod_types::limits::{SOURCE_BODY_BYTES_MAX, SOURCE_RESPONSE_BYTES_MAX};
 use synod_types::{Decode, encode_fields};
@@ -19,12 +16,8 @@ use crate::companion::AnswerRefused;
 
 /// A body, and what a question wants of it.
 pub struct Selection {
-    /// As the server has sent it.
+    /// Without any content coding.
     pub body: Bytes,
-    /// Whether its content coding is `gzip`.
-    pub is_gzip: bool,
-    /// The source's limit for the unpacked body.
-    pub bytes_max: u32,
     /// A JSON pointer, or an XPath if the body is XML. The empty one selects the whole body.
     pub pointer: String,
 }
@@ -38,12 +31,12 @@ impl Selection {
     /// # Errors
     /// If the response lacks the value, or a limit is exceeded.
     pub fn value(&self) -> Result<Bytes, Failure> {
-        let body = if self.is_gzip && !self.body.is_empty() { self.unpacked()? } else { self.body.clone() };
-        let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body).trim_ascii_start();
+        let body = &self.body;
+        let text = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii_start();
         let value = if text.starts_with(b"<") && !self.pointer.is_empty() {
             xpath::select(&String::from_utf8_lossy(text), &self.pointer).map(Bytes::from)
         } else {
-            select_json(&body, &self.pointer)
+            select_json(body, &self.pointer)
         };
         match value {
             None => Err(Failure::ValueMissing),
@@ -63,20 +56,9 @@ impl Selection {
             Err(_) => Err(Failure::ValueMissing),
         })
     }
-
-    /// Stops one byte after the limit, however far the body would expand.
-    fn unpacked(&self) -> Result<Bytes, Failure> {
-        let mut unpacked = Vec::new();
-        let mut decoder = MultiGzDecoder::new(&self.body[..]).take(u64::from(self.bytes_max) + 1);
-        decoder.read_to_end(&mut unpacked).map_err(|_| Failure::ValueMissing)?;
-        if unpacked.len() > self.bytes_max as usize {
-            return Err(Failure::TooLarge);
-        }
-        Ok(unpacked.into())
-    }
 }
 
 encode_fields! {
-    Selection { body: Blob(SOURCE_BODY_BYTES_MAX), is_gzip, bytes_max, pointer: Text(QUESTION_FIELD_BYTES_MAX) }
+    Selection { body: Blob(SOURCE_BODY_BYTES_MAX), pointer: Text(QUESTION_FIELD_BYTES_MAX) }
     Selected as "selected value" { 0: Blob(SOURCE_RESPONSE_BYTES_MAX) }
 }

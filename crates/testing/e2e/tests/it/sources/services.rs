@@ -52,6 +52,7 @@ fn all_kinds_of_secrets_reach_only_their_server() {
         }
         match request.split(' ').nth(1).unwrap().strip_suffix(&format!("key={parameter}%26")).unwrap() {
             "/v1/echo?" => send_packed(tls, &gzip(bearer.repeat(9).as_bytes())),
+            "/v1/aside?" => send_packed(tls, &gzip(format!(r#"{{"a": 1, "login": "{bearer}"}}"#).as_bytes())),
             target => ok(tls, target),
         }
     });
@@ -75,6 +76,7 @@ fn all_kinds_of_secrets_reach_only_their_server() {
     world.decide(&[world.approval("s", &server, &lines), diverted]);
     assert_eq!(world.get("s", "/v1/box?number=7", ""), "Answered 200 /v1/box?number=7&");
     assert_eq!(world.get("s", "/v1/echo", ""), "CredentialEchoed 0");
+    assert_eq!(world.get("s", "/v1/aside", "/a"), "CredentialEchoed 0", "the worker gets no body with a secret");
     assert_eq!(world.get("diverted", "/v1/", ""), "CredentialUnusable 0");
     assert_eq!(issued.fetch_add(1, Ordering::Relaxed), 1, "the node has kept its token, which is now revoked");
     assert_eq!(world.get("s", "/v1/", ""), "Answered 200 /v1/?");

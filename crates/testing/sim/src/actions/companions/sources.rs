@@ -35,8 +35,7 @@ impl World {
             && fetch.selects_value
         {
             let pointer = fetch.question.pointer.clone();
-            let bytes_max = fetch.source.response_bytes_max;
-            let selection = Selection { body: response.body.clone(), is_gzip: false, bytes_max, pointer };
+            let selection = Selection { body: response.body.clone(), pointer };
             response.body = selection.value().expect("the response has a price");
         }
         self.deliver(FETCH_TAKES, node, place, Event::Fetched(ticket, observation.into()));

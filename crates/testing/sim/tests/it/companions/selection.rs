@@ -2,13 +2,14 @@ use std::io::Read as _;
 
 use flate2::Compression;
 use flate2::read::GzEncoder;
-use synod_companion::sources::Selection;
+use synod_companion::sources::{Selection, gunzip};
 use synod_worker::sources::Failure;
 
 fn select(body: impl AsRef<[u8]>, pointer: &str) -> Result<String, Failure> {
     let body = body.as_ref().to_vec();
     let is_gzip = body.starts_with(&[0x1f, 0x8b]);
-    let value = Selection { body: body.into(), is_gzip, bytes_max: 100_000, pointer: pointer.into() }.value()?;
+    let body = if is_gzip { gunzip(&body, 100_000)? } else { body.into() };
+    let value = Selection { body, pointer: pointer.into() }.value()?;
     Ok(String::from_utf8(value.into()).unwrap())
 }
 
