@@ -267,8 +267,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "An actor uses more than 80 % of its state quota."
-          description: "`synod node status` names it. Members can raise the quota with set_state_quota."
+          summary: "This organisation uses more than 80 % of its state quota."
+          description: "Members can raise the quota with set_state_quota."
 
       - alert: SynodActorCertificateExpires
         expr: min by (job) (synod_actor_expiry_timestamp_seconds) - time() < 30 * 86400

@@ -227,13 +227,16 @@ impl NodeStatus {
     }
 }
 
-/// A node's answer to `GET /node/usage`: the application state of actors.
+/// A node's answer to `GET /node/usage`: the application state of the client's actor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateUsage {
     /// The quota of each actor in bytes.
     pub quota: u64,
-    /// The actors with the highest usage first. Participants see only themselves.
+    /// The actor that has asked.
     pub actors: Vec<ActorUsage>,
+    /// For members: a power of two above the usage of each actor, in bytes. `None` before release 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub all_below: Option<u64>,
 }
 
 /// The application state of an actor.

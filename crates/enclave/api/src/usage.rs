@@ -1,19 +1,20 @@
 //! The application state that actors use, and their quota.
 //!
-//! Participants see only their own use, because they must not learn who else is an actor. Members see all actors.
+//! An actor sees only its own use. That of another actor would show when it writes, how much, and whether a slot was empty.
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::json;
 use synod_governance::Tables;
+use synod_governance::defaults::STATE_QUOTA_BYTES_MIN;
 use synod_jail::{QueryFailed, Usage};
-use synod_types::ActorId;
-use synod_worker::{ActorFacts, Reply};
+use synod_types::limits::is_near_state_quota;
+use synod_worker::{ActorFacts, ActorKind, Reply};
 
 use crate::service::Service;
 use crate::telemetry::metrics::gauge;
 
-/// The use of the actors that `reader` may see.
+/// The worker's figures for `reader`. Only [`reply`] and [`metrics`] may pass them on.
 pub async fn visible_to(service: &Service, reader: ActorFacts) -> Result<Usage, QueryFailed> {
     // Without a worker, the query fails too, and says so.
     let _ = service.committed.promise_kept().await;
@@ -21,24 +22,33 @@ pub async fn visible_to(service: &Service, reader: ActorFacts) -> Result<Usage, 
 }
 
 /// The response to `GET /node/usage`.
-pub fn reply(service: &Service, usage: Usage) -> Reply {
+pub fn reply(service: &Service, reader: ActorFacts, usage: &Usage) -> Reply {
     let snapshot = service.committed.tables.latest();
-    let tables = Tables::new(&snapshot.state);
-    let shown = |(id, used): (ActorId, u64)| -> Value {
-        let name = tables.actor(&id).ok().flatten().map(|actor| actor.name.as_str().to_owned());
-        json!({ "id": id.to_hex(), "name": name, "used": used })
-    };
-    let actors: Vec<_> = usage.largest.into_iter().map(shown).collect();
-    Reply::json(200, json!({ "quota": quota(service), "actors": actors }).to_string())
+    let actor = Tables::new(&snapshot.state).actor(&reader.id).ok().flatten();
+    let name = actor.map(|actor| actor.name.as_str().to_owned());
+    let own = json!({ "id": reader.id.to_hex(), "name": name, "used": usage.own });
+    let mut body = json!({ "quota": quota(service), "actors": [own] });
+    if reader.kind == ActorKind::Member {
+        body["all_below"] = bound_above(usage.largest).into();
+    }
+    Reply::json(200, body.to_string())
 }
 
-/// Metrics in the Prometheus text format: the use of the reader, and how many of the actors that it may see are near
-/// their quota. Without labels, which would name actors.
+/// The smallest power of two above `largest`, from the smallest default quota on. Each default quota is such a number, so members can
+/// choose one. They learn no name, and nothing about single writes.
+fn bound_above(largest: u64) -> u64 {
+    let bound = largest.saturating_add(1).checked_next_power_of_two().unwrap_or(u64::MAX);
+    bound.max(STATE_QUOTA_BYTES_MIN)
+}
+
+/// Metrics in the Prometheus text format: the use of the reader, and whether it is near its quota.
 pub fn metrics(service: &Service, usage: &Usage) -> String {
+    let quota = quota(service);
+    let is_near = is_near_state_quota(usage.own, quota);
     [
         gauge("synod_state_used_bytes", "Application state that the actor of this client uses.", usage.own),
-        gauge("synod_state_quota_bytes", "Application state that each actor may use.", quota(service)),
-        gauge("synod_state_quota_warnings", "Actors that use more than 80 % of that.", usage.near_quota),
+        gauge("synod_state_quota_bytes", "Application state that each actor may use.", quota),
+        gauge("synod_state_quota_warnings", "1 if this client's actor uses more than 80 % of that.", is_near.into()),
     ]
     .concat()
 }
@@ -69,7 +79,7 @@ impl QuotaWatch {
             tracing::warn!(
                 target: LOG_TARGET,
                 actors = usage.near_quota,
-                "actors use more than 80 % of their state quota; hint: members can list them with `synod node status` and raise the quota with the action set_state_quota"
+                "actors use more than 80 % of their state quota; hint: each actor sees its own use with `synod node status`, and members can raise the quota with the action set_state_quota"
             );
         }
         self.near = usage.near_quota;
@@ -84,3 +94,15 @@ fn quota(service: &Service) -> u64 {
 
 /// The name by which operators filter these messages.
 const LOG_TARGET: &str = "synod_enclave::client::usage";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bound_shows_only_the_order_of_magnitude() {
+        let bounds = [0, 20_000, (64 << 20) - 1, 64 << 20, 100 << 20].map(|largest| bound_above(largest) >> 20);
+        assert_eq!(bounds, [64, 64, 64, 128, 128]);
+        assert_eq!(bound_above(u64::MAX), u64::MAX);
+    }
+}

@@ -112,7 +112,7 @@ impl Maps {
             prefix,
             accounts: map("accounts_"),
             storage: map("storage_"),
-            // Members of the network see the state usage of all actors.
+            // The state usage of a writer would reveal the size of other members' words.
             has_full_words: true,
             code: map("code"),
             transactions: AppendOnly::new(map("_transactions")),

@@ -70,7 +70,7 @@ pub enum NodeCommand {
     Bonds(NetworkArgs),
     /// Show the role, view, last and committed transaction of every node.
     ///
-    /// Below the nodes: the application state that this identity's actor uses, and its quota. Members see all actors.
+    /// Below the nodes: the application state that this identity's actor uses, and its quota.
     ///
     /// Then nodes that are low on disk space or memory, and certificates that expire within 90 days or have expired: those of
     /// actors, and the leaf of this identity.

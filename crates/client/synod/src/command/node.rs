@@ -14,8 +14,8 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use synod_client::{
-    CertificateExpiring, Client, CosignerDigests, DamagedFile, Growth, Identity, LinkError, NodeEntry, NodeLink,
-    NodeProtocol, NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, WrongClock, now,
+    ActorUsage, CertificateExpiring, Client, CosignerDigests, DamagedFile, Growth, Identity, LinkError, NodeEntry,
+    NodeLink, NodeProtocol, NodeStatus, NodeWorker, Request, SettingsRefused, StateUsage, Trend, WrongClock, now,
 };
 use synod_crypto::Certificate;
 use synod_describe::margins::{Margins, Statuses};
@@ -471,28 +471,21 @@ async fn usage(client: &Client, nodes: &Nodes) -> Option<StateUsage> {
 }
 
 fn usage_text(state: &StateUsage) -> String {
-    if state.actors.is_empty() {
-        return String::new();
-    }
-    let mut text = format!("\nstate used by actors, of {} each\n", size(state.quota));
-    for actor in &state.actors {
+    let line = |actor: &ActorUsage| {
         let name = actor.name.as_deref().unwrap_or(&actor.id);
-        text += &format!("{:>12}  {name}\n", size(actor.used));
-    }
-    text
+        format!("\n{name} uses {} of state, of a quota of {}\n", size(actor.used), size(state.quota))
+    };
+    state.actors.iter().map(line).collect()
 }
 
-/// A warning for actors that are close to their state quota.
+/// A warning if the actor is close to its state quota.
 fn quota_warning(state: &StateUsage) -> Option<String> {
-    let near = state.actors.iter().filter(|actor| is_near_state_quota(actor.used, state.quota));
-    let names: Vec<_> = near.map(|actor| actor.name.as_deref().unwrap_or(&actor.id)).collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "warning: more than {STATE_QUOTA_WARNING_PERCENT} % of the state quota is used by {}\n\
-             hint: nodes refuse writes beyond the quota; members can raise it with the action set_state_quota",
-            names.join(", ")
-        )
-    })
+    let near = state.actors.iter().find(|actor| is_near_state_quota(actor.used, state.quota))?;
+    Some(format!(
+        "warning: more than {STATE_QUOTA_WARNING_PERCENT} % of the state quota is used by {}\n\
+         hint: nodes refuse writes beyond the quota; members can raise it with the action set_state_quota",
+        near.name.as_deref().unwrap_or(&near.id)
+    ))
 }
 
 /// A size with one decimal and a unit.

@@ -57,12 +57,12 @@ impl Exchange {
         Ok(Response { reply: metrics::reply(service, &worker, self.validity.valid_until), txid: None })
     }
 
-    /// Reads the application state that actors use.
+    /// Reads the application state that the actor uses.
     pub(super) async fn usage(&self) -> Result<Response, Failed> {
         let Connection { service, plans, .. } = &*self.connection;
         let _turn = self.turn(plans).await;
         let used = usage::visible_to(service, self.actor).await.map_err(|failed| unanswered(failed, None))?;
-        Ok(Response { reply: usage::reply(service, used), txid: None })
+        Ok(Response { reply: usage::reply(service, self.actor, &used), txid: None })
     }
 
     /// Reads or stores the content of a payload.

@@ -11,7 +11,7 @@ use std::thread::{self, Thread};
 use bytes::Bytes;
 use synod_companion::AnswerRefused;
 use synod_transport::Kept;
-use synod_types::{ActorId, AdapterId, Decode, Seqno};
+use synod_types::{AdapterId, Decode, Seqno};
 use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{ActorFacts, Reply, SPECULATION_BYTES_MAX, SpeculationContext, Speculations};
 
@@ -138,14 +138,9 @@ impl WorkerHandle {
         self.value(&Query::TrySettings { name, settings, protocol }, |Objection(reason)| Some(reason)).await
     }
 
-    /// The state of the actors that `reader` may see, with this `quota` for each.
+    /// The state that `reader` uses, and for a member that of all actors, with this `quota` for each.
     pub async fn usage(&self, reader: ActorFacts, quota: u64) -> Result<Usage, QueryFailed> {
-        // The node adds the names of actors, which the worker does not know.
-        let is_visible = |(id, _): &(ActorId, u64)| reader.kind == synod_worker::ActorKind::Member || *id == reader.id;
-        self.value(&Query::Usage { reader, quota }, |usage: Usage| {
-            usage.largest.iter().all(is_visible).then_some(usage)
-        })
-        .await
+        self.value(&Query::Usage { reader, quota }, Some).await
     }
 
     /// What operators and members must learn of the state.

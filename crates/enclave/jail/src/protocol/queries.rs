@@ -10,9 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_types::codec::field::{FieldCodec, List, ListOf, Optional, Text};
 use synod_types::limits::BLOCK_TRANSACTIONS_MAX;
-use synod_types::{
-    ActorId, AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Time, encode_fields, encode_variants,
-};
+use synod_types::{AdapterId, Decode, DecodeError, Decoder, Encode, Encoder, Time, encode_fields, encode_variants};
 use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{ActorFacts, ContentType, Method, Reply, Request, SettingsRefused, SpeculationContext};
 
@@ -147,7 +145,7 @@ pub struct ForCompanion(pub Bytes);
 /// Why settings should not be proposed.
 pub struct Objection(pub Option<String>);
 
-/// The application state of the actors that a reader may see, in bytes.
+/// The application state of all actors for a member, or of a participant alone, in bytes. The node decides what the reader learns of it.
 #[derive(Debug, Default)]
 pub struct Usage {
     /// That of the reader.
@@ -156,12 +154,9 @@ pub struct Usage {
     pub total: u64,
     /// How many of them are near their quota.
     pub near_quota: u64,
-    /// Those with the largest use, descending.
-    pub largest: Vec<(ActorId, u64)>,
+    /// That of the one that uses the most.
+    pub largest: u64,
 }
-
-/// Actors in a report of state usage, those with the largest use. The response is made on the sessions thread.
-pub const ACTORS_LISTED_MAX: usize = 100;
 
 /// What operators and members must learn of the state.
 #[derive(Debug, Default)]
@@ -199,7 +194,7 @@ encode_fields! {
     Replied as "reply" { 0: Optional(ForClient) }
     ForCompanion as "answer for a companion" { 0: BYTES }
     Objection as "objection" { 0: Optional(REASON) }
-    Usage as "usage" { own, total, near_quota, largest: List(ACTORS_LISTED_MAX) }
+    Usage as "usage" { own, total, near_quota, largest }
     Health as "health" { refused: List(u8::MAX.into()), is_history_damaged, expansion_failures }
 }
 

@@ -1,6 +1,5 @@
 //! Computes the answer to each query, on whichever thread the dispatcher has chosen.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,8 +17,8 @@ use synod_worker::{
 };
 
 use crate::protocol::queries::{
-    ACTORS_LISTED_MAX, ANSWER_CALLS_MAX, Effort, Finish, ForCompanion, Health, Objection, Planned,
-    QUICK_REPLY_BYTES_MAX, Query, Replied, Usage, Wants,
+    ANSWER_CALLS_MAX, Effort, Finish, ForCompanion, Health, Objection, Planned, QUICK_REPLY_BYTES_MAX, Query, Replied,
+    Usage, Wants,
 };
 
 /// What queries can read.
@@ -139,18 +138,16 @@ fn with_whole_budget(state: &State) -> State {
     state.with_budget(Arc::new(ReadBudget::new(READ_STEPS_MAX).with_timer(PoolTimer(Instant::now()))))
 }
 
-/// Participants see only their own use, because they must not learn who else is an actor.
+/// Participants may be many, so their queries do not go through all actors.
 fn usage(state: &State, reader: &ActorFacts, quota: u64) -> Usage {
     let own = state_used_by(state, &reader.id);
-    let mut largest: Vec<_> = match reader.kind {
-        ActorKind::Member => state_used(state).into_iter().collect(),
-        ActorKind::Participant => vec![(reader.id, own)],
+    let all: Vec<u64> = match reader.kind {
+        ActorKind::Member => state_used(state).into_values().collect(),
+        ActorKind::Participant => vec![own],
     };
-    let total = largest.iter().map(|(_, used)| *used).fold(0, u64::saturating_add);
-    let near_quota = largest.iter().filter(|(_, used)| is_near_state_quota(*used, quota)).count() as u64;
-    largest.sort_by_key(|(_, used)| Reverse(*used));
-    largest.truncate(ACTORS_LISTED_MAX);
-    Usage { own, total, near_quota, largest }
+    let total = all.iter().copied().fold(0, u64::saturating_add);
+    let near_quota = all.iter().filter(|used| is_near_state_quota(**used, quota)).count() as u64;
+    Usage { own, total, near_quota, largest: all.into_iter().max().unwrap_or(0) }
 }
 
 /// Pads lookups by blocking their thread of the pool. If the thread went on, the start of the client's next read would
@@ -180,27 +177,3 @@ const QUICK_INPUT_BYTES_MAX: usize = 4 << 10;
 
 const _: () = assert!(QUICK_STEPS_MAX < ReadBudget::PADDING_STEPS, "padded lookups run only in a pool");
 const _: () = assert!(ANSWER_CALLS_MAX > synod_types::limits::REQUEST_CALLS_MAX, "a truncated plan is never executed");
-
-#[cfg(test)]
-mod tests {
-    use synod_kv::{Map, Tx};
-    use synod_types::{ActorId, Seqno};
-
-    use super::*;
-
-    #[test]
-    fn participants_see_themselves_and_members_all() {
-        let counters: Map<ActorId, i64> = Map::from_static("worker.used");
-        let mut state = State::default();
-        let mut tx = Tx::new(&state);
-        let [small, large, other] = [1, 2, 3].map(|byte| ActorId([byte; 32]));
-        counters.put(&mut tx, &small, &10);
-        counters.put(&mut tx, &large, &20);
-        let writes = tx.into_write_set();
-        state.apply(&writes, Seqno(1));
-        let shown = |id, kind| usage(&state, &ActorFacts { id, kind }, 0).largest;
-        assert_eq!(shown(small, ActorKind::Participant), [(small, 10)]);
-        assert_eq!(shown(other, ActorKind::Participant), [(other, 0)]);
-        assert_eq!(shown(small, ActorKind::Member), [(large, 20), (small, 10)]);
-    }
-}

@@ -1,5 +1,3 @@
-use synod_client::ActorUsage;
-
 use super::*;
 
 fn line(role: Option<&str>) -> NodeLine {
@@ -138,25 +136,23 @@ fn the_json_has_exactly_the_documented_fields() {
     );
 }
 
-#[test]
-fn usage_is_shown_by_name_in_units_for_people() {
-    let actor = |name: Option<&str>, used| ActorUsage { id: "5f0c".into(), name: name.map(Into::into), used };
-    let actors = vec![actor(Some("Alpha"), 3 << 29), actor(None, 1_000)];
-    assert_eq!(
-        usage_text(&StateUsage { quota: 16 << 30, actors }),
-        "\nstate used by actors, of 16.0 GiB each\n     1.5 GiB  Alpha\n      1000 B  5f0c\n"
-    );
-    assert_eq!(usage_text(&StateUsage { quota: 16 << 30, actors: Vec::new() }), "", "no heading without a line");
+fn usage_of_alpha(used: u64, quota: u64) -> StateUsage {
+    let actors = vec![ActorUsage { id: "5f0c".into(), name: Some("Alpha".into()), used }];
+    StateUsage { quota, actors, all_below: None }
 }
 
 #[test]
-fn actors_near_their_quota_are_named_in_a_warning() {
-    let actor = |name: &str, used| ActorUsage { id: "5f0c".into(), name: Some(name.into()), used };
-    let actors = vec![actor("Alpha", 950), actor("Beta", 801), actor("Gamma", 800)];
-    let warning = quota_warning(&StateUsage { quota: 1_000, actors: actors.clone() }).unwrap();
-    assert!(warning.starts_with("warning: more than 80 % of the state quota is used by Alpha, Beta\n"), "{warning}");
+fn usage_is_shown_by_name_in_units_for_people() {
+    let text = usage_text(&usage_of_alpha(3 << 29, 16 << 30));
+    assert_eq!(text, "\nAlpha uses 1.5 GiB of state, of a quota of 16.0 GiB\n");
+}
+
+#[test]
+fn an_actor_near_its_quota_gets_a_warning() {
+    let warning = quota_warning(&usage_of_alpha(801, 1_000)).unwrap();
+    assert!(warning.starts_with("warning: more than 80 % of the state quota is used by Alpha\n"), "{warning}");
     assert!(warning.contains("\nhint: ") && warning.contains("set_state_quota"), "{warning}");
-    assert_eq!(quota_warning(&StateUsage { quota: 10_000, actors }), None);
+    assert_eq!(quota_warning(&usage_of_alpha(800, 1_000)), None);
 }
 
 #[test]

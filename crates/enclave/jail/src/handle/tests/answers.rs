@@ -5,12 +5,12 @@ use std::sync::mpsc::channel;
 use std::task::{Context, Waker};
 
 use synod_companion::payloads::{PayloadIds, PayloadQuery, read_subset};
-use synod_types::{ActorId, AdapterId, Decode, Encode, Seqno};
+use synod_types::{AdapterId, Decode, Encode, Seqno};
 
 use super::{ACTOR, adapters};
 use crate::handle::link::Link;
 use crate::protocol::queries::{ForCompanion, NO_QUERY, Replied};
-use crate::{Effort, QueryFailed, Usage, WorkerHandle, block_on};
+use crate::{Effort, QueryFailed, WorkerHandle, block_on};
 
 /// A node that has committed transaction 9, and whose worker has published 5.
 fn connected() -> (WorkerHandle, Arc<Link>) {
@@ -49,12 +49,6 @@ fn answers_must_fit_their_queries() {
     for (effort, expected) in [(Effort::Quick, true), (Effort::Read, false)] {
         assert_eq!(
             accepts(&link, handle.read(AdapterId(0), ACTOR, "".into(), effort, None), 5, Replied(None)),
-            expected
-        );
-    }
-    for (actor, expected) in [(ACTOR.id, true), (ActorId([2; 32]), false)] {
-        assert_eq!(
-            accepts(&link, handle.usage(ACTOR, 0), 5, Usage { largest: vec![(actor, 1)], ..Usage::default() }),
             expected
         );
     }

@@ -80,12 +80,17 @@ fn actors_at_their_state_quota_are_refused() {
     put("1").succeeded();
     let refused = put("2");
     assert!(refused.status == 1 && refused.stderr.contains("StateQuotaExceeded"), "{refused:?}");
-    // The sandbox's clients are its participant's, which sees itself only.
     let shown = world.sandbox.synod(&["node", "status", "--json"]).succeeded().json()["state"].clone();
     let [actor] = &shown["actors"].as_array().unwrap()[..] else { panic!("one actor: {shown}") };
     assert!(shown["quota"] == 5_000 && actor["used"].as_u64().unwrap() > 4_000, "{shown}");
     let text = world.sandbox.synod(&["node", "status"]).succeeded().stdout;
-    assert!(text.contains("state used by actors, of 4.9 KiB each"), "{text}");
+    assert!(text.contains("of state, of a quota of 4.9 KiB"), "{text}");
+
+    // A member learns nothing of the participant's write.
+    let as_member = "synod node status --json --identity $SYNOD_DIR/members/member-1";
+    let shown = world.sandbox.shell(as_member).succeeded().json()["state"].clone();
+    let [own] = &shown["actors"].as_array().unwrap()[..] else { panic!("one actor: {shown}") };
+    assert!(own["name"] == "member-1" && own["used"] == 0 && shown["all_below"] == 64 << 20, "{shown}");
 }
 
 /// The settings of the adapter, as the constitution in force shows them.

@@ -49,7 +49,7 @@ pub async fn defaults(args: ProposalDefaultsArgs, json: bool) -> Result<(), Fail
 async fn survey(session: &Session) -> Result<Network, Failure> {
     let signer = session.signer(None).await?;
     if !signer.has_vote() {
-        let hint = "pass a member's --identity: only members see how much state each actor uses";
+        let hint = "pass a member's --identity: only members learn which quota of state would suffice";
         return Err(Failure::new("this identity belongs to no member", hint));
     }
     let known = session.governance.client().protocol().await?.known_by_all;
@@ -57,22 +57,21 @@ async fn survey(session: &Session) -> Result<Network, Failure> {
         let refused = Refused::ProtocolUnknown { number: LATEST, known };
         return Err(Failure::new(format!("{refused} ({})", refused.code()), refused.hint()));
     }
-    let mut state_bytes_max = None;
+    let mut state_bytes_below = None;
     let mut has_hybrid_keys = false;
     for (node, status) in session.client.statuses().await {
         let Ok(status) = status else { continue };
         has_hybrid_keys |= status.protected_from.is_some();
         // One node may lag, so the largest answer counts.
         if let Ok(usage) = session.client.usage(node).await {
-            let largest = usage.actors.iter().map(|actor| actor.used).max().unwrap_or(0);
-            state_bytes_max = state_bytes_max.max(Some(largest));
+            state_bytes_below = state_bytes_below.max(usage.all_below);
         }
     }
-    let Some(state_bytes_max) = state_bytes_max else {
+    let Some(state_bytes_below) = state_bytes_below else {
         return Err(Failure::new("no node has said how much state the actors use", "see synod node status"));
     };
     let decided = decided_kinds(session).await?;
-    Ok(Network { constitution: signer.constitution, decided, state_bytes_max, has_hybrid_keys })
+    Ok(Network { constitution: signer.constitution, decided, state_bytes_below, has_hybrid_keys })
 }
 
 /// The kinds of all actions that members have ever accepted.

@@ -23,8 +23,8 @@ pub struct Network {
     pub constitution: Constitution,
     /// The kinds of all accepted actions. A setting without a value is a choice too, if members have voted for that.
     pub decided: BTreeSet<ActionKind>,
-    /// The most state that one actor uses, in bytes.
-    pub state_bytes_max: u64,
+    /// A power of two above the state of each actor, in bytes.
+    pub state_bytes_below: u64,
     /// Whether hybrid keys protect new transactions.
     pub has_hybrid_keys: bool,
 }
@@ -100,15 +100,15 @@ fn state_quota(network: &Network, _: &[Action]) -> Vec<Finding> {
     }
     let bytes = state_quota_bytes(network.constitution.actors.len());
     let quota = HumanBytes(bytes);
-    let used = HumanBytes(network.state_bytes_max);
-    if network.state_bytes_max >= bytes {
+    if network.state_bytes_below > bytes {
+        let used = HumanBytes(network.state_bytes_below / 2);
         return vec![Finding::Remains(format!(
-            "An actor uses {used} of state, which the default quota of {quota} would not allow. With set_state_quota, choose a \
+            "An actor uses at least {used} of state, which the default quota of {quota} would not allow. With set_state_quota, choose a \
              quota that fits into each node's memory once for every actor."
         ))];
     }
     let why = format!(
-        "Each actor may use {quota} of state, so that none can exhaust the nodes' memory. The largest uses {used} today."
+        "Each actor may use {quota} of state, so that none can exhaust the nodes' memory. Each uses less today."
     );
     propose(why, [Action::SetStateQuota(SetStateQuota { bytes: Some(bytes) })])
 }
@@ -266,7 +266,7 @@ mod tests {
             let node = json!({"name": "node", "owner": owner, "public_key": "ab", "address": "node.example:7"});
             constitution.nodes.insert(NodeId(number.into()), serde_json::from_value(node).unwrap());
         }
-        Network { constitution, decided: BTreeSet::new(), state_bytes_max: 0, has_hybrid_keys: true }
+        Network { constitution, decided: BTreeSet::new(), state_bytes_below: 64 << 20, has_hybrid_keys: true }
     }
 
     fn plan(network: &Network) -> Plan {
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn no_actor_ends_up_over_its_quota() {
-        let network = Network { state_bytes_max: 2 << 30, ..network(0) };
+        let network = Network { state_bytes_below: 2 << 30, ..network(0) };
         assert_eq!(kinds(&network), ["set_protocol", "set_proposal_expiry"]);
         assert!(plan(&network).remaining()[0].contains("set_state_quota"));
     }
