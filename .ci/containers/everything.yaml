@@ -23,7 +23,7 @@ backup:
   url: s3://bank/north
   credentialsSecret: north-bucket
   caConfigMap: bucket
-  extraArgs: [--without-constitution]
+  extraArgs: [--retention, 3650days]
   extraEnv: [{name: AWS_REGION, value: eu-central-1}]
   listen: "::"
 gateway:

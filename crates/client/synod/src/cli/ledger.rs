@@ -105,9 +105,6 @@ pub struct BackupArgs {
     /// Delete from the copy what the node has deleted, if it is at least this old, such as 3650days. Without this, the copy keeps all.
     #[arg(long, value_name = "DURATION", value_parser = period)]
     pub retention: Option<Duration>,
-    /// Do not save the constitution, whose content is not encrypted.
-    #[arg(long)]
-    pub without_constitution: bool,
     /// Keep running, and begin a backup at this interval, such as 1h. A failed one is repeated within five minutes.
     #[arg(long, value_name = "DURATION", value_parser = interval, conflicts_with = "ledger_only")]
     pub every: Option<Duration>,

@@ -154,7 +154,7 @@ pub struct RecoverApproveArgs {
     /// the plan names.
     #[arg(long = "ledger", value_name = "DIR")]
     pub ledgers: Vec<PathBuf>,
-    /// A saved output of `synod constitution show`, or constitution.toml in your own backup, also by its URL. The command then
+    /// A saved output of `synod constitution show`, or constitution.toml in your own backup, also by its URL, which --share-key decrypts. The command then
     /// shows who vouches for the new node, and checks its rules.
     #[arg(long, value_name = "FILE")]
     pub constitution: Option<PathBuf>,

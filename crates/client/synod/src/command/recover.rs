@@ -314,7 +314,7 @@ fn approve(args: &RecoverApproveArgs, kits: &[AdapterKit]) -> Result<(), Failure
         ));
     }
     let known = match &args.constitution {
-        Some(file) => read_saved_constitution(file, kits)?,
+        Some(file) => read_saved_constitution(file, key.as_ref(), kits)?,
         None => Constitution::named(plan.body.node.name.clone()),
     };
     plan.show(&known)?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Child, Command};
 use std::time::SystemTime;
@@ -151,13 +152,25 @@ fn a_recovery_takes_its_owners_payloads_from_all_copies() {
 }
 
 #[test]
+fn a_backup_closes_the_copy_of_an_earlier_release() {
+    let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
+    let as_before = "rm copy/contents.txt && chmod 755 copy && synod constitution show > copy/constitution.toml";
+    let back_up = format!("cd $SYNOD_DIR && synod backup copy && {as_before} && synod backup copy");
+    sandbox.shell(&back_up).succeeded();
+    let copy = sandbox.dir.join("copy");
+    assert!(!fs::read_to_string(copy.join("constitution.toml")).unwrap().contains("member-1"));
+    assert_eq!(fs::metadata(&copy).unwrap().mode() & 0o777, 0o700);
+}
+
+#[test]
 fn a_schedule_outlasts_failures_and_restarts() {
     let sandbox = Sandbox::with_arguments(&["--nodes", "1"]);
     let copy = sandbox.dir.with_file_name("copy");
     let start = || ScheduledBackup::start(&sandbox, &copy.to_string_lossy(), "1s", &[]);
     let backup = start();
     backup.wait_for_success_after(0);
-    assert!(fs::read_to_string(copy.join("constitution.toml")).unwrap().contains("member-1"));
+    assert!(!fs::read_to_string(copy.join("constitution.toml")).unwrap().contains("member-1"));
+    assert_eq!(fs::metadata(&copy).unwrap().mode() & 0o777, 0o700);
 
     // While another process has the lock, each round fails.
     let lock = File::open(&copy).unwrap();

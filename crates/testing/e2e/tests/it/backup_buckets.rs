@@ -43,9 +43,11 @@ impl Desk<'_> {
             synod node init --dir {name} --name rescue --owner members/member-1.crt --address 127.0.0.1:{client} \
                 --client-address 127.0.0.1:{client} --peer-address 127.0.0.1:{peer} > {name}.toml
             synod recover plan --ledger {copy} --node {name}.toml --out {name}.json
+            saved='--constitution {constitution}'
             for n in 1 2 3; do
-                synod recover approve {name}.json --ledger {copy} --constitution {constitution} \
+                synod recover approve {name}.json --ledger {copy} $saved \
                     --identity members/member-$n --share-key members/member-$n.share --out {name}-$n.json --yes
+                saved=
             done"
         ));
         format!("synod recover finish {name}.json --ledger {copy} --dir {name} {name}-?.json --json")

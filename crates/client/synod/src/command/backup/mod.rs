@@ -118,7 +118,7 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
     // failure with the snapshots must not keep them out of the copy, or deleted ones in it.
     let payloads = match args.ledger_only {
         true => Ok(None),
-        false => copy_contents(args, &source, slot, &target, &copy, state.as_ref(), &mut shortfalls).map(Some),
+        false => copy_contents(&source, slot, &target, &copy, state.as_ref(), &mut shortfalls).map(Some),
     };
     let mut snapshots = snapshots?;
     let payloads = payloads?;
@@ -134,7 +134,7 @@ fn back_up_once(args: &BackupArgs, node: &Path, folder: &Folder) -> Result<Repor
         check_for_recovery(&source, &target, &copy, &due, &mut snapshots, &mut shortfalls)?;
         state.iter().for_each(|state| shortfalls.check_share_keys(state));
     }
-    let has_constitution = state.is_some() && !args.ledger_only && !args.without_constitution;
+    let has_constitution = state.is_some() && !args.ledger_only && target.listing().contains_key(constitution::FILE);
     let Copy { files_written: files, bytes_written: bytes, last, replaced, .. } = copy;
     let report =
         Report { began, files, bytes, last, replaced, snapshots, payloads, has_constitution, deleted, shortfalls };
@@ -165,7 +165,6 @@ fn copy_committed<'t>(
 
 /// Copies the payloads and the constitution, and lists them.
 fn copy_contents(
-    args: &BackupArgs,
     source: &Source,
     slot: Option<NodeId>,
     target: &Target,
@@ -188,10 +187,7 @@ fn copy_contents(
         contents.without_trailer.clone_from(sizes);
     }
     let payloads = payloads::update(source, target, &mut contents, &expected, copy.last.seqno);
-    let saved = match state.filter(|_| !args.without_constitution) {
-        Some(state) => constitution::save(&state.constitution_text, target),
-        None => Ok(()),
-    };
+    let saved = state.map_or(Ok(()), |state| constitution::save(state, target));
     contents.has_constitution = target.listing().contains_key(constitution::FILE);
     // Also after a failure, so that the next backup need not repeat the work.
     let listed = contents.save(target);

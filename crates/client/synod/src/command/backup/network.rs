@@ -30,6 +30,8 @@ pub(super) struct NetworkState {
     pub committed: TxId,
     /// Whether the node of the backup is known not to respond.
     pub is_node_down: bool,
+    /// The actor that has asked.
+    pub actor: ActorId,
     /// The node's owner, if the node is known and listed.
     pub owner: Option<ActorId>,
     /// The payloads that the node must store, or why these are unknown.
@@ -137,7 +139,16 @@ impl NetworkState {
             status.committed.parse().ok().ok_or("a node reports an invalid transaction ID").hint(SAME_VERSION)?;
         let is_node_down = slot.is_some() && node.is_none();
         let owner = slot.and_then(|slot| constitution.nodes.get(&slot)).map(|node| node.owner);
-        Ok(Self { network, constitution, constitution_text: in_force.toml, committed, is_node_down, owner, holder })
+        Ok(Self {
+            network,
+            constitution,
+            constitution_text: in_force.toml,
+            committed,
+            is_node_down,
+            actor,
+            owner,
+            holder,
+        })
     }
 }
 

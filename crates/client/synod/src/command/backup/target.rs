@@ -5,6 +5,7 @@
 use std::cell::{Ref, RefCell};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -184,7 +185,23 @@ fn lock_directory(dir: &Path) -> Result<Vec<File>, Failure> {
         let what = format!("a node or another backup uses {}", dir.display());
         return Err(Failure::new(what, "wait until it has ended, or choose another directory"));
     }
+    close_to_others(dir).map_err(unwritable(dir))?;
     Ok(locks)
+}
+
+/// Gives the directory of a new copy, or of one from before release 0.4.0, the mode 700. Its owner may open it afterwards.
+fn close_to_others(dir: &Path) -> io::Result<()> {
+    // A directory with other files may be one that other users need.
+    let is_new = fs::read_dir(dir)?.next().is_none();
+    let is_older_copy = dir.join("backup.json").exists() && !dir.join("contents.txt").exists();
+    if !is_new && !is_older_copy {
+        return Ok(());
+    }
+    match fs::set_permissions(dir, fs::Permissions::from_mode(0o700)) {
+        // The root of a volume may belong to another user, who has chosen its mode.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        changed => changed,
+    }
 }
 
 /// Refuses the archive of any node, under whatever URL.

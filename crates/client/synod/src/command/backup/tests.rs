@@ -73,7 +73,7 @@ fn run(copy: &Path, node: &Path) -> Result<(), String> {
 /// Backs the ledger in `node` up.
 fn run_into(folder: &Folder, node: &Path) -> Result<Report, Failure> {
     let retention = Some(std::time::Duration::from_secs(1));
-    back_up_once(&BackupArgs { without_constitution: true, retention, ..BackupArgs::default() }, node, folder)
+    back_up_once(&BackupArgs { retention, ..BackupArgs::default() }, node, folder)
 }
 
 /// What a full check finds in `folder`.

@@ -180,7 +180,7 @@ fn a_copy_replaces_its_own_damaged_files_before_a_deletion() {
         in_both_places(|folder| {
             run_into(folder, ledger.node(earlier).path()).unwrap();
             let node = ledger.node(now);
-            let without_period = BackupArgs { without_constitution: true, ..BackupArgs::default() };
+            let without_period = BackupArgs::default();
             assert!(back_up_once(&without_period, node.path(), folder).unwrap().deleted.is_postponed);
             let name = SealedKind::Snapshot.file_name(snapshot);
             let mut content = fs::read(node.path().join(&name)).unwrap();
@@ -381,7 +381,7 @@ fn a_copy_keeps_its_records_until_the_operators_period_has_ended() {
     let ledger = Ledger::new();
     let thousand_years = std::time::Duration::from_hours(1_000 * 366 * 24);
     for retention in [None, Some(thousand_years)] {
-        let args = BackupArgs { without_constitution: true, retention, ..BackupArgs::default() };
+        let args = BackupArgs { retention, ..BackupArgs::default() };
         in_both_places(|folder| {
             run_into(folder, ledger.node(&[1, 6, 12, 18]).path()).unwrap();
             let report = back_up_once(&args, ledger.node(&[12, 18, 26]).path(), folder).unwrap();
