@@ -26,11 +26,6 @@ import { Logins } from "./logins.js";
 
 const METHOD_UNKNOWN = -32601;
 
-/** "Invalid request" and "method not supported" in EIP-1474. */
-const METHOD_REFUSALS = [-32600, -32004];
-
-const LIMIT_EXCEEDED = -32005;
-
 const TOKEN_DIGITS = 80;
 const ZERO_ADDRESS = `0x${"00".repeat(20)}`;
 
@@ -137,14 +132,13 @@ export class Router {
     try {
       return typeof (await ask("synod_nonce")) === "string";
     } catch (cause) {
-      if (Object(cause).code === METHOD_UNKNOWN) return false;
       if (/this user may not call/.test(textOf(cause))) {
         const hint = "ask its operator to allow synod_nonce, synod_login, synod_revoke and web3_sha3";
         throw new Error(`the gateway does not let this user log accounts in\nhint: ${hint}`, { cause });
       }
-      // Other services refuse unknown methods in many ways. But an outage must not pass for a refusal, because the answer is kept.
+      // The answer is kept, and without logins, logs silently lack private events. So an outage or a proxy's refusal must not pass for another chain.
       const version = await ask("web3_clientVersion").catch(() => undefined);
-      const isOtherChain = version === undefined ? isMethodRefused(cause) : !/^synod\//.test(String(version));
+      const isOtherChain = version === undefined ? Object(cause).code === METHOD_UNKNOWN : !/^synod\//.test(String(version));
       if (isOtherChain) return false;
       throw cause;
     }
@@ -244,16 +238,6 @@ function senderOf(request) {
   if (!Array.isArray(request?.blockStateCalls)) return request?.from;
   const senders = new Set(request.blockStateCalls.flatMap((block) => block?.calls ?? []).map((call) => String(call?.from ?? ZERO_ADDRESS).toLowerCase()));
   return senders.size === 1 ? [...senders][0] : undefined;
-}
-
-/**
- * Whether a service has refused the method itself, and would do so again.
- * @param {unknown} error
- */
-function isMethodRefused(error) {
-  // The text of a rate limit can name the method too.
-  if (Object(error).code === LIMIT_EXCEEDED || /HTTP status (429|5\d\d)|rate limit|too many requests/i.test(textOf(error))) return false;
-  return METHOD_REFUSALS.includes(Object(error).code) || /\bmethod\b|HTTP status 40[035]/i.test(textOf(error));
 }
 
 /**

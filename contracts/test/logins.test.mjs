@@ -175,18 +175,15 @@ test("a simulation of one sender's calls carries only that login", async (t) => 
   assert.deepEqual(tokenCounts, [1, 3]);
 });
 
-test("an outage does not turn the provider's logins off", async (t) => {
+test("an outage or a proxy's refusal does not turn the provider's logins off", async (t) => {
   const logs = { method: "eth_getLogs", params: ALL_LOGS };
-  for (const outage of [429, 503]) {
+  for (const outage of [403, 405, 429, 503]) {
     let status = outage;
     const synod = createProvider(await startProxy(t, ({ method }) => (/^(synod|web3)_/.test(method) ? status : undefined)), first);
     await assert.rejects(synod.request(logs), new RegExp(`HTTP status ${outage}`));
     status = undefined;
     assert.deepEqual(amountsOf(await synod.request(logs)), [1]);
   }
-  // The service of another chain may allow only the methods that it knows.
-  const strict = await startProxy(t, ({ method }) => (method.startsWith("eth_") ? undefined : 405));
-  assert.deepEqual(await createProvider(strict, neverSigning).request(logs), []);
 });
 
 test("a renewal keeps its account after the wallet's user switches", async (t) => {
