@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tools that fork the state of a confidential network can use new contracts, but not the storage of existing ones.
+# Tools that fork the state of a confidential instance without ether can use new contracts, but not the storage of existing ones.
 # shellcheck source=../reader.bash
 source "$(dirname "$0")/../reader.bash"
 
@@ -47,6 +47,11 @@ contract Deploy {
 SOLIDITY
 
 start_sandbox --nodes 1
+synod constitution show --adapter evm | jq '.instances += [{"name": "no-ether", "chain_id": 1338}]' >evm.json
+printf '[[action]]\naction = "set_adapter"\nname = "evm"\nsettings_file = "evm.json"\n' >proposal.toml
+decide proposal.toml
+SYNOD_RPC_URL=${SYNOD_RPC_URL%/}/no-ether
+eventually cast chain-id --rpc-url "$SYNOD_RPC_URL"
 script=(forge script Deploy.sol:Deploy --rpc-url "$SYNOD_RPC_URL")
 "${script[@]}" --broadcast --private-key "$(jq -r '.[0].private_key' net/accounts.json)"
 counter=$(jq -r '.receipts[0].contractAddress' broadcast/Deploy.sol/*/run-latest.json)

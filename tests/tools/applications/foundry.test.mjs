@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { protect } from "@synod/contracts";
-import { gateway, holder, inspect, protectedShare, readJson, registrar, run, scratch } from "./network.mjs";
+import { gateway, holder, inspect, registrar, run, scratch } from "./network.mjs";
 
 writeFileSync(`${scratch}/password`, "sesame");
 async function keystoreOf(name, { privateKey }) {
@@ -28,16 +28,7 @@ test("forge create deploys, and cast sends and calls as two accounts", async () 
   assert.equal((await inspect(token)).target, token);
 });
 
-const script = (...args) => foundry("forge", "script", "forge/Scripts.sol:Scripts", "--rpc-url", "synod", "--broadcast", ...asRegistrar, "--sig", ...args);
-
-test("forge script deploys a contract, and calls it in the same run", async () => {
-  await script("deployAndIssue(address,address)", registrar.address, holder.address);
-  const token = readJson(`${scratch}/broadcast/Scripts.sol/1337/deployAndIssue-latest.json`).receipts[0].contractAddress;
-  await protectToken(token);
-  assert.equal(await (await inspect(token)).balanceOf(holder.address), 20n);
-});
-
-test("forge script cannot call an existing contract, even with its owner's login", async () => {
-  const token = await protectedShare();
-  await assert.rejects(script("issue(address,address)", token.target, holder.address), /the storage of contracts is hidden/);
+test("forge script names the alternative where accounts have ether", async () => {
+  const script = ["script", "forge/Scripts.sol:Scripts", "--rpc-url", "synod", "--broadcast", ...asRegistrar];
+  await assert.rejects(foundry("forge", ...script, "--sig", "deploy(address)", registrar.address), /is hidden.*use forge create/s);
 });

@@ -66,7 +66,7 @@ test("another organisation reads only what its login allows", async () => {
   assert.deepEqual(await amounts((await login(other, rival)).url), []);
   assert.deepEqual(await amounts((await login(other, holder)).url), [5n]);
   assert.equal(await connect(other).getTransactionReceipt(payment.hash), null);
-  assert.equal(await connect(other).getBalance(holder), 0n);
+  await assert.rejects(connect(other).getBalance(holder), /is hidden/);
   await assert.rejects(protect(other, token.target, { preset: "erc20", readers: [rival.address] }), /manage/);
   const { token: foreign } = await login(url, holder);
   await assert.rejects(request(`${other}/t/${foreign}`, "eth_getLogs", [{}]), /another organisation/);

@@ -10,13 +10,8 @@ interface ICheats {
 contract Scripts {
     ICheats private constant CHEATS = ICheats(address(uint160(uint256(keccak256("hevm cheat code")))));
 
-    function deployAndIssue(address registrar, address holder) external {
+    function deploy(address registrar) external {
         CHEATS.startBroadcast();
-        new Share(registrar).issue(holder, 20);
-    }
-
-    function issue(Share share, address holder) external {
-        CHEATS.startBroadcast();
-        share.issue(holder, 20);
+        new Share(registrar);
     }
 }

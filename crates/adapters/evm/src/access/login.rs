@@ -10,10 +10,18 @@
 //! ```
 //! An entry stays until it expires, so that its message cannot be used again.
 //!
+//! From revision 5 on, a second map finds the logins of an account that has signed with its key, until they are revoked or removed:
+//!
+//! ```text
+//! key     account 20 B, the key above
+//! value   actor 32 B, the name of the instance
+//! ```
+//!
 //! Tools use several signers at one URL, so a request may present several tokens, one directly after the other. The state knows nothing
 //! of that: each login expires and ends by itself.
 
 use std::fmt;
+use std::ops::Bound;
 
 use alloy_primitives::{Address, B256, hex};
 use synod_crypto::sha256;
@@ -22,6 +30,9 @@ use synod_types::codec::field::Array;
 use synod_types::tolerances::LOGIN_SECONDS_MAX;
 use synod_types::{ActorId, Decode, Digest, Encode, Seqno, Time, encode_fields};
 use synod_worker::CallContext;
+
+use crate::access_rules::revision::Revision;
+use crate::state::store;
 
 /// A message whose signature and nonce were checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,6 +117,11 @@ impl Login {
             value.extend_from_slice(signature);
         }
         tx.put(&LOGINS, token.key, value);
+        // A contract sends no transactions, and only their senders are looked up.
+        if consent.is_none() && Revision::of(store::revision(&*tx)) >= Some(Revision::Fifth) {
+            let key = [self.account.as_slice(), &token.key].concat();
+            tx.put(&LOGINS_BY_ACCOUNT, key.as_slice(), holder(context.actor.id, instance));
+        }
         Ok(token)
     }
 }
@@ -159,6 +175,7 @@ impl Token {
     pub(crate) fn revoke(&self, tx: &mut Tx<'_>, context: &CallContext<'_>, instance: &str) -> bool {
         let is_valid = self.session(&*tx, context.block.time, context.actor.id, instance).is_some();
         if is_valid {
+            remove_from_account(tx, &self.key);
             tx.put(&LOGINS, self.key, Vec::new());
         }
         is_valid
@@ -169,6 +186,27 @@ impl Token {
     }
 }
 
+/// The transaction that has begun the latest login of `account` through `actor` at `instance`, of those that are neither expired at `now`
+/// nor revoked. The account may have [ended](super::sessions) it since.
+pub(crate) fn latest_begun_at(
+    state: &State,
+    account: Address,
+    actor: ActorId,
+    instance: &str,
+    now: Time,
+) -> Option<Seqno> {
+    let [first, end] = [now.seconds() + 1, u64::MAX].map(|expiry| [account.as_slice(), &expiry.to_be_bytes()].concat());
+    let current = state.range(&LOGINS_BY_ACCOUNT, (Bound::Included(&first[..]), Bound::Excluded(&end[..])));
+    let wanted = holder(actor, instance);
+    let through_actor = current.take(LOGINS_SEARCHED_MAX).filter(|(_, value)| value.as_slice() == wanted);
+    through_actor.filter_map(|(key, _)| state.version(&LOGINS_BY_ACCOUNT, key)).max()
+}
+
+/// The value of a login in the map by account.
+fn holder(actor: ActorId, instance: &str) -> Vec<u8> {
+    [&actor.0, instance.as_bytes()].concat()
+}
+
 fn is_expired(key: &[u8], now: u64) -> bool {
     key.first_chunk().is_none_or(|expires| u64::from_be_bytes(*expires) <= now)
 }
@@ -177,7 +215,19 @@ fn remove_expired(tx: &mut Tx<'_>, now: u64) {
     let oldest = tx.range(&LOGINS, ..).take(REMOVED_PER_LOGIN_MAX).map(|(key, _)| key.to_vec());
     let expired: Vec<_> = oldest.filter(|key| is_expired(key, now)).collect();
     for key in expired {
+        remove_from_account(tx, &key);
         tx.remove(&LOGINS, key.as_slice());
+    }
+}
+
+/// Removes the login with this `key` from the map by account, if it is there.
+fn remove_from_account(tx: &mut Tx<'_>, key: &[u8]) {
+    let Some(account) = tx.get(&LOGINS, key).and_then(|value| value.as_slice().get(..size_of::<Address>())) else {
+        return;
+    };
+    let key = [account, key].concat();
+    if tx.has(&LOGINS_BY_ACCOUNT, &key) {
+        tx.remove(&LOGINS_BY_ACCOUNT, key.as_slice());
     }
 }
 
@@ -200,6 +250,12 @@ pub const LOGIN_TOKENS_MAX: usize = 32;
 
 /// The logins of all instances, in the order of their expiry.
 const LOGINS: MapName = MapName::from_static("evm.logins");
+
+/// The same logins, by their accounts.
+const LOGINS_BY_ACCOUNT: MapName = MapName::from_static("evm.logins_by_account");
+
+/// The most current logins of one account that a lookup compares, in some microseconds. Only the account itself can add more.
+const LOGINS_SEARCHED_MAX: usize = 256;
 
 /// The first byte of the secret of each login with a consent. Another token has it only by chance, and a changed token is invalid.
 const CONTRACT_MARK: u8 = 0xc0;

@@ -11,7 +11,7 @@ use synod_kv::State;
 use synod_types::{ActorId, Time};
 
 use super::contract_login;
-use super::login::{Session, Token};
+use super::login::{self, Session, Token};
 use crate::access_rules::records::logins_ended_at;
 use crate::error::StateError;
 use crate::formats::instance::Instance;
@@ -36,4 +36,11 @@ pub(crate) fn proven_account(
         return Ok(None);
     }
     Ok(Some(account))
+}
+
+/// Whether `actor` has a token that proves `account` at `now`, at the instance with this name. It finds no logins of contracts, and none
+/// from before revision 5.
+pub(crate) fn is_logged_in(account: Address, name: &str, store: Store<'_, State>, actor: ActorId, now: Time) -> bool {
+    let Some(begun_at) = login::latest_begun_at(store.view, account, actor, name, now) else { return false };
+    logins_ended_at(store.view, &store.maps.access, account).is_none_or(|ended_at| ended_at <= begun_at)
 }

@@ -20,6 +20,7 @@ use revm::interpreter::interpreter::EthInterpreter;
 use revm::interpreter::{Instruction, InstructionResult};
 use revm::primitives::hardfork::SpecId;
 
+use super::balances;
 use super::marks::{MarkedContext, Step};
 
 /// The prices of the instructions that read a slot or an account, with their surcharge.
@@ -50,7 +51,7 @@ pub(crate) fn surcharged_instructions<'m, D: Database>() -> [(u8, Instruction<Et
 {
     [
         (SLOAD, Instruction::new(|step| host::sload(surcharge(step, SLOT_PRICE)?))),
-        (BALANCE, Instruction::new(|step| host::balance(surcharge(step, ACCOUNT_PRICE)?))),
+        (BALANCE, Instruction::new(|step| balances::balance(surcharge(step, ACCOUNT_PRICE)?))),
         (EXTCODESIZE, Instruction::new(|step| host::extcodesize(surcharge(step, ACCOUNT_PRICE)?))),
         (EXTCODECOPY, Instruction::new(|step| host::extcodecopy(surcharge(step, ACCOUNT_PRICE)?))),
         (EXTCODEHASH, Instruction::new(|step| host::extcodehash(surcharge(step, ACCOUNT_PRICE)?))),

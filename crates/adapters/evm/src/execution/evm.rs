@@ -8,7 +8,8 @@ use std::cell::Cell;
 use alloy_consensus::Header;
 use alloy_primitives::{Bytes, U256};
 use revm::bytecode::opcode::{
-    BLOCKHASH, CALL, CALLER, CREATE, CREATE2, DIFFICULTY, EXTCODESIZE, KECCAK256, LOG0, NUMBER, ORIGIN, TIMESTAMP,
+    BALANCE, BLOCKHASH, CALL, CALLER, CREATE, CREATE2, DIFFICULTY, EXTCODESIZE, KECCAK256, LOG0, NUMBER, ORIGIN,
+    SELFBALANCE, TIMESTAMP,
 };
 use revm::context::result::{ExecutionResult, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, Context, Evm, FrameStack, TxEnv};
@@ -25,7 +26,7 @@ use super::buffers::Buffers;
 use super::marks::{MarkedContext, Marks, Step};
 use super::precompiles::Precompiles;
 use super::protocol::SystemCall;
-use super::{constant_gas, frames, guarded, paymasters, public_calls};
+use super::{balances, constant_gas, frames, guarded, paymasters, public_calls};
 use crate::access_rules::records::Options;
 use crate::access_rules::revision::Revision;
 use crate::error::{RunError, StateError};
@@ -335,6 +336,11 @@ fn with_evm<'m, D: Database<Error = StateError>, I>(
     if evm.ctx.chain.public.is_some() {
         let gas = evm.instruction.gas_table()[usize::from(EXTCODESIZE)];
         evm.instruction.insert_instruction(EXTCODESIZE, Instruction::new(public_calls::extcodesize), gas);
+    }
+    if evm.ctx.chain.balance_watch.is_some() {
+        let [gas, own_gas] = [BALANCE, SELFBALANCE].map(|opcode| evm.instruction.gas_table()[usize::from(opcode)]);
+        evm.instruction.insert_instruction(BALANCE, Instruction::new(balances::balance), gas);
+        evm.instruction.insert_instruction(SELFBALANCE, Instruction::new(balances::selfbalance), own_gas);
     }
     install_gate(&mut evm);
     let outcome = run(&mut evm);

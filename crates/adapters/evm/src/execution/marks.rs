@@ -60,6 +60,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) searched: BTreeMap<B256, bool>,
     /// Set for a run in a privacy group that may call public contracts.
     pub(crate) public: Option<PublicState<'m>>,
+    /// Set for a simulation.
+    pub(crate) balance_watch: Option<&'m dyn BalanceWatch>,
     /// `None` if the state has no access rules.
     pub(crate) gate: Option<Gate<'m>>,
 }
@@ -82,6 +84,7 @@ impl<'m> Marks<'m> {
             guarded: BTreeSet::new(),
             searched: BTreeMap::new(),
             public: None,
+            balance_watch: None,
             gate,
         }
     }
@@ -108,6 +111,18 @@ impl<'m> Marks<'m> {
     }
 }
 
+/// A state that has zero in place of hidden balances. It must learn whether a result depends on one.
+pub(crate) trait BalanceWatch {
+    /// Notes that a contract reads the balance of `address`.
+    fn note_read(&self, address: Address);
+}
+
+impl fmt::Debug for dyn BalanceWatch + '_ {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("BalanceWatch")
+    }
+}
+
 /// The source of what PREVRANDAO returns to one transaction on a live instance.
 #[derive(Clone, Copy)]
 pub(crate) struct Randomness<'a> {
@@ -131,6 +146,8 @@ redacted_debug! { Randomness<'_> { seqno } }
 #[derive(Clone, Copy)]
 pub(crate) struct PublicState<'a> {
     pub(crate) database: &'a dyn DatabaseRef<Error = StateError>,
+    /// Set for a simulation.
+    pub(crate) balance_watch: Option<&'a dyn BalanceWatch>,
     /// The latest access rules of the instance.
     pub(crate) access_rules: &'a dyn RecordSource,
     /// What public contracts see as `msg.sender` and `tx.origin`.

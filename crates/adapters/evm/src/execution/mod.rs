@@ -6,6 +6,7 @@
 //! `evm`, `precompiles` and `public_calls` use each other, because the EVM is recursive there: a call from a privacy group to a
 //! public contract starts a second run, on the public state.
 
+mod balances;
 mod buffers;
 pub(crate) mod console_calls;
 pub(crate) mod constant_gas;

@@ -99,6 +99,7 @@ impl PublicState<'_> {
         let gate = Gate::new(records, Initiator::Group, block.timestamp.saturating_to());
         let gate = gate.map_err(|error| error.to_string())?;
         let marks = Marks {
+            balance_watch: self.balance_watch,
             checks_left: outer.checks_left,
             waivable_gas_left: outer.waivable_gas_left,
             ..Marks::new(&meter, outer.permutations_left, gate)

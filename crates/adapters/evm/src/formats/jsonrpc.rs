@@ -133,7 +133,7 @@ pub(crate) const REVERTED: i64 = 3;
 
 /// Whether the response to a method that sends a transaction says that it is committed.
 ///
-/// That is so for a result, and for a revert: nodes report that for a failed transaction whose estimate could not try it.
+/// That is so for a result, and for a revert: a confidential instance reports each failed transaction in that way.
 pub fn is_committed(response: &RawValue) -> bool {
     #[derive(Deserialize)]
     struct Response {

@@ -110,6 +110,11 @@ impl Receipt {
         }
     }
 
+    /// Reads only the status in the stored form, which may have megabytes of logs.
+    pub(crate) fn decode_success(record: &[u8]) -> Result<bool, StateError> {
+        Ok(Fields::new(record, "receipt").byte()? & SUCCESS != 0)
+    }
+
     /// Reads the stored form.
     pub(crate) fn decode(record: &[u8]) -> Result<Self, StateError> {
         let mut fields = Fields::new(record, "receipt");

@@ -100,6 +100,7 @@ impl Chain {
         let sender = public_calls::transaction_sender(store::revision(&*tx), group);
         let public = sender.map(|sender| PublicState {
             database: &public_store,
+            balance_watch: None,
             access_rules: &public_store,
             sender,
             refusal: None,

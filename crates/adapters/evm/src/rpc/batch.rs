@@ -33,12 +33,10 @@ pub(crate) struct Item {
 pub(crate) enum Work {
     /// The next call's reply.
     Call,
-    /// This hash, if the next call takes its transaction.
+    /// This hash, if the next call takes its transaction, or [its failure](super::failure).
     CallHash(Digest),
     /// The receipt of the transaction with this hash, if the next call takes it.
     CallReceipt(Digest),
-    /// Like `CallHash`, but an error if the transaction has failed, and its gas limit is an [untried estimate](super::estimate).
-    CallUntried(Digest),
     /// Like `Call`, for a call that sets these access rules. If they are invalid, the response says why.
     CallRules(String),
     /// The replies of the next calls, which end the logins of the batch: one for each token.
@@ -61,7 +59,7 @@ impl Batch {
             Work::Read { method, params } if QUICK_AT_HEAD.contains(&method.as_str()) => !is_at_head(params.as_deref()),
             Work::Read { method, .. } => !QUICK.contains(&method.as_str()),
             // A receipt may hold megabytes of logs.
-            Work::CallReceipt(_) | Work::CallUntried(_) => true,
+            Work::CallReceipt(_) => true,
             // Invalid rules are compiled again.
             Work::CallRules(_) => true,
             Work::Call | Work::CallHash(_) | Work::Revocations | Work::Answer(_) => false,
@@ -77,7 +75,7 @@ impl Batch {
     /// The number of calls whose replies belong to `item`.
     pub(crate) fn call_count(&self, item: &Item) -> usize {
         match (&item.work, &self.credential) {
-            (Work::Call | Work::CallHash(_) | Work::CallReceipt(_) | Work::CallUntried(_) | Work::CallRules(_), _) => 1,
+            (Work::Call | Work::CallHash(_) | Work::CallReceipt(_) | Work::CallRules(_), _) => 1,
             (Work::Revocations, Credential::Tokens(tokens)) => tokens.len(),
             (Work::Revocations | Work::Read { .. } | Work::Answer(_), _) => 0,
         }
@@ -133,7 +131,6 @@ encode_variants! {
         2 => Answer(member: Text(REQUEST_BODY_BYTES_MAX)),
         3 => CallReceipt(hash),
         4 => CallHash(hash),
-        5 => CallUntried(hash),
         6 => Revocations,
         7 => CallRules(rules: Text(REQUEST_BODY_BYTES_MAX)),
     }

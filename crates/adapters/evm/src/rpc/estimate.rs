@@ -5,11 +5,12 @@
 //! Refusing all such estimates would stop every tool that has no login from sending. So from revision 4 on:
 //!
 //! 1. The estimate fails if public facts say so: the table does not admit `from`, or the call fails before it looks at its sender.
-//! 2. Otherwise, it is *untried*: an ample gas limit, whose last digits mark it. Gas is free, so the excess costs nothing.
-//! 3. The signed transaction proves its sender. If it fails with such a limit, `eth_sendRawTransaction` returns the error that the
-//!    estimate could not. So a tool that does not wait for the receipt still learns of the failure.
+//! 2. Otherwise, it is *untried*: an ample gas limit. Gas is free, so the excess costs nothing.
+//! 3. The signed transaction proves its sender. If it fails, [its submission](super::failure) returns the error that the estimate could not.
+//!
+//! The estimate of a call that reads a hidden balance is untried too.
 
-use alloy_primitives::{Address, B256, TxKind};
+use alloy_primitives::{Address, TxKind};
 use revm::context::result::{ExecutionResult, HaltReason, ResultGas};
 
 use super::call_object::CallObject;
@@ -22,17 +23,12 @@ use super::simulation::{Simulation, TRANSFER_GAS};
 use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::Frame;
 use crate::execution::registry;
-use crate::formats::abi;
 
 /// The allowed overestimate in thousandths, as in geth. It also covers small differences from the later transaction.
 const ESTIMATE_ERROR_PER_MILLE: u64 = 15;
 
 /// The additional gas of the callee in a call with value.
 const CALL_STIPEND: u64 = 2_300;
-
-/// The last five digits of an untried estimate. People choose other ones, and they survive the margin of web3.py, which adds 100,000.
-const UNTRIED_MARK: u64 = 50_521;
-const UNTRIED_MARK_MODULUS: u64 = 100_000;
 
 /// A gas limit slightly above the minimum for success.
 pub(crate) fn estimate_gas(
@@ -46,31 +42,15 @@ pub(crate) fn estimate_gas(
         Some(from) => estimate_unproven(&simulation, from),
         None => search(&simulation),
     };
+    if simulation.has_read_hidden_balance() {
+        return Ok(estimate.unwrap_or_default().max(ample_gas(&simulation)));
+    }
     estimate.map_err(|error| refusals::explain(reader, error))
 }
 
-/// Whether a transaction with this gas limit has it from an untried estimate.
-pub(super) const fn is_untried(gas_limit: u64) -> bool {
-    gas_limit % UNTRIED_MARK_MODULUS == UNTRIED_MARK
-}
-
-/// The error for the committed transaction with this hash, whose estimate [was untried](is_untried); `None` if it has succeeded.
-///
-/// The submitter could read the status from the receipt. The reason is only for the sender.
-pub(super) fn failure_of_untried(reader: &Reader<'_>, hash: B256) -> Option<RpcError> {
-    if !reader.instance.is_confidential() || !reader.has_revision_4() {
-        return None;
-    }
-    // The transaction is committed, so a limit of the batch must not turn its hash into another error.
-    let at = reader.store.position(hash).ok()??;
-    let receipt = reader.store.receipt(at).ok()??;
-    if receipt.success {
-        return None;
-    }
-    Some(RpcError::reverted(abi::revert_data(&format!(
-        "the transaction {hash} has failed, and has used its nonce. Its estimate could not try it, because the sender had not logged in; \
-         log in with synod_login to get the reason before you send"
-    ))))
+/// The gas limit of an untried estimate. Tools add a margin, and the result must stay within the instance's limit.
+fn ample_gas(simulation: &Simulation<'_>) -> u64 {
+    simulation.tx.gas_limit.min(simulation.reader.instance.limits.gas_limit / 2)
 }
 
 fn estimate_unproven(simulation: &Simulation<'_>, from: Address) -> Result<u64, RpcError> {
@@ -78,13 +58,11 @@ fn estimate_unproven(simulation: &Simulation<'_>, from: Address) -> Result<u64, 
     if simulation.is_plain_transfer()? {
         return Ok(TRANSFER_GAS);
     }
-    // Tools add a margin, and the result must stay within the limit.
-    let half = simulation.reader.instance.limits.gas_limit / 2;
     let most = simulation.tx.gas_limit;
+    let ample = ample_gas(simulation);
     if !simulation.reader.has_revision_4() {
-        return Ok(most.min(half));
+        return Ok(ample);
     }
-    let ample = most.min(marked(half));
     // A new contract's address and the effect of an authorization depend on the sender too, though no instruction reads it.
     if let TxKind::Call(to) = simulation.tx.kind
         && simulation.tx.authorization_list.is_empty()
@@ -126,14 +104,6 @@ fn check_table(simulation: &Simulation<'_>, from: Address, to: Address) -> Resul
     }
 }
 
-/// The highest number up to `gas` that has the mark. A `gas` below the mark stays as it is.
-fn marked(gas: u64) -> u64 {
-    match gas.checked_sub(UNTRIED_MARK) {
-        Some(above_mark) => gas - above_mark % UNTRIED_MARK_MODULUS,
-        None => gas,
-    }
-}
-
 fn search(simulation: &Simulation<'_>) -> Result<u64, RpcError> {
     let mut high = simulation.tx.gas_limit;
     if simulation.is_plain_transfer()? && high >= TRANSFER_GAS {
@@ -166,16 +136,5 @@ fn gas_of(result: ExecutionResult, gas_limit: u64) -> Result<ResultGas, RpcError
             Err(RpcError::server(format!("gas required exceeds allowance ({gas_limit})")))
         }
         ExecutionResult::Halt { reason, .. } => Err(RpcError::halted(&reason)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_mark_never_raises_an_estimate() {
-        assert_eq!([15_000_000, 150_521, 150_520, 50_520].map(marked), [14_950_521, 150_521, 50_521, 50_520]);
-        assert!(is_untried(14_950_521 + 100_000) && !is_untried(15_000_000));
     }
 }

@@ -128,8 +128,16 @@ fn account(reader: &Reader<'_>, params: &Params<'_>) -> Result<crate::formats::a
 
 fn get_balance(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let AddressParam(address) = params.required(0)?;
-    let info = reader.viewer_for(address)?.info(&reader.state(tag(params, 1)?)?, address)?;
-    json.quantity256(info.map_or(U256::ZERO, |info| info.balance));
+    let viewer = reader.viewer_for(address)?;
+    let state = reader.state(tag(params, 1)?)?;
+    let account = viewer.info(&state, address)?.unwrap_or_default();
+    if viewer.is_balance_hidden(&state, address, &account)? {
+        return Err(RpcError::unauthorized(format!(
+            "the balance of {address} is hidden on a confidential network; log that account in with synod_login. \
+             Gas is free, so send without asking: with Foundry, use forge create and cast send"
+        )));
+    }
+    json.quantity256(account.balance);
     Ok(())
 }
 

@@ -9,7 +9,7 @@
 //! | layer | files |
 //! |---|---|
 //! | planning and dispatch | `plan`, `quorum`, `methods` |
-//! | methods | `access`, `advice`, `blind`, `check`, `config`, `estimate`, `event_proofs`, `feed`, `fees`, `logs`, `next`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `trace`, `trial`, `upgrades`, and `pending` for gateways |
+//! | methods | `access`, `advice`, `blind`, `check`, `config`, `estimate`, `event_proofs`, `failure`, `feed`, `fees`, `logs`, `next`, `prepare`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `standards`, `trace`, `trial`, `upgrades`, and `pending` for gateways |
 //! | what a search for logs looks up | `holder_search`, `open_search` |
 //! | parts of responses | `render`, `trie`, `outer_call`, `refusals`, `transfers` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
@@ -29,6 +29,7 @@ mod emitters;
 pub(crate) mod error;
 mod estimate;
 mod event_proofs;
+mod failure;
 pub(crate) mod feed;
 mod fees;
 mod holder_search;
@@ -43,6 +44,7 @@ mod overrides;
 mod params;
 pub(crate) mod pending;
 mod plan;
+mod prepare;
 mod privacy;
 mod private_contracts;
 mod public_events;
@@ -60,6 +62,7 @@ mod simulate;
 mod simulate_blocks;
 mod simulation;
 mod slots;
+mod standards;
 mod trace;
 mod transfers;
 mod trial;
@@ -129,7 +132,10 @@ fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = R
             None => Err(not_executed()),
         },
         Work::CallHash(hash) => match replies.next() {
-            Some(reply) if is_taken(&reply) => return hash_member(&hash.0),
+            Some(reply) if is_taken(&reply) => match failure::check_success(reader, hash.0.into()) {
+                Ok(()) => return hash_member(&hash.0),
+                Err(failure) => Err(failure),
+            },
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),
         },
@@ -137,14 +143,6 @@ fn member(reader: &Reader<'_>, item: &Item, replies: &mut impl Iterator<Item = R
             // The other requests of the batch may have used up what it may read.
             Some(reply) if is_taken(&reply) => receipt(reader, hash.0.into())
                 .map_err(|_| RpcError::limit("response too large: the transaction is committed, ask for its receipt")),
-            Some(reply) => return call_member(&reply),
-            None => Err(not_executed()),
-        },
-        Work::CallUntried(hash) => match replies.next() {
-            Some(reply) if is_taken(&reply) => match estimate::failure_of_untried(reader, hash.0.into()) {
-                Some(failure) => Err(failure),
-                None => return hash_member(&hash.0),
-            },
             Some(reply) => return call_member(&reply),
             None => Err(not_executed()),
         },

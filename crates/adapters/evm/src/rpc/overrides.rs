@@ -138,6 +138,7 @@ impl StateOverrides {
         for (hex::Key(address), account) in self.0 {
             if let Some(Quantity(balance)) = account.balance {
                 scratch.change(address)?.info.balance = balance;
+                scratch.known_balances.insert(address);
             }
             if let Some(Quantity64(nonce)) = account.nonce {
                 scratch.change(address)?.info.nonce = nonce;

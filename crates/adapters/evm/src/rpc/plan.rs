@@ -9,7 +9,6 @@ use synod_worker::{Plan, Then};
 
 use super::batch::{Batch, Item, Work};
 use super::error::RpcError;
-use super::estimate;
 use super::params::{AddressParam, BlockId, Params};
 use super::privacy::RawTransaction;
 use crate::access::contract_login::{ContractLogin, LOGIN_SIGNATURE_BYTES_MAX};
@@ -90,14 +89,10 @@ impl Planner<'_> {
 
     fn send(&mut self, method: &str, params: Option<&str>) -> Result<Work, RpcError> {
         let hex::Data(raw) = Params::parse(params)?.required(0)?;
-        let (signed, gas_limit) = recover(raw.0)?;
+        let signed = recover(raw.0)?;
         let hash = Digest(keccak256(&signed.raw).0);
         self.add_call(Action::Transact(signed));
-        Ok(match method {
-            SEND_SYNC => Work::CallReceipt(hash),
-            _ if estimate::is_untried(gas_limit) => Work::CallUntried(hash),
-            _ => Work::CallHash(hash),
-        })
+        Ok(if method == SEND_SYNC { Work::CallReceipt(hash) } else { Work::CallHash(hash) })
     }
 
     fn revoke(&mut self) -> Result<Work, RpcError> {
@@ -168,7 +163,7 @@ pub enum Sender {
 /// Recovers the sender as a node does. `params` is JSON. Gateways rely on this to list all methods that send transactions.
 pub fn sender(method: &str, params: Option<&str>) -> Sender {
     let recover: fn(Bytes) -> Option<Address> = match method {
-        SEND | SEND_SYNC => |raw| Some(recover(raw).ok()?.0.sender),
+        SEND | SEND_SYNC => |raw| Some(recover(raw).ok()?.sender),
         SEND_EEA => |raw| PrivateTransaction::decode(&raw).ok()?.sender().ok(),
         SEND_QUORUM => |raw| quorum::sender(&raw).ok(),
         _ => return Sender::NoTransaction,
@@ -177,8 +172,8 @@ pub fn sender(method: &str, params: Option<&str>) -> Sender {
     raw.ok().and_then(|RawTransaction(raw)| recover(raw.0)).map_or(Sender::Invalid, Sender::Account)
 }
 
-/// Decodes a transaction for a live instance and recovers its sender. Also returns its gas limit.
-fn recover(raw: Bytes) -> Result<(SignedTransaction, u64), TxRefused> {
+/// Decodes a transaction for a live instance and recovers its sender.
+fn recover(raw: Bytes) -> Result<SignedTransaction, TxRefused> {
     // Transactions with attached blobs do not decode, and get the same error.
     if raw.first() == Some(&BLOB) {
         return Err(TxRefused::Blob);
@@ -188,7 +183,7 @@ fn recover(raw: Bytes) -> Result<(SignedTransaction, u64), TxRefused> {
     if envelope.chain_id().is_none() && !sender.as_ref().is_ok_and(|sender| deploys_createx(&envelope, *sender)) {
         return Err(TxRefused::Unprotected);
     }
-    Ok((SignedTransaction { sender: sender?, raw }, envelope.gas_limit()))
+    Ok(SignedTransaction { sender: sender?, raw })
 }
 
 /// The type byte of a transaction with blobs (EIP-4844).

@@ -149,6 +149,11 @@ impl<'a> Reader<'a> {
         Ok(proof.viewer.and_others(&proof.further_accounts))
     }
 
+    /// The accounts of the batch's logins; none if the credential is invalid.
+    pub(super) fn accounts(&self) -> impl Iterator<Item = Address> {
+        self.viewers().into_iter().flatten().filter_map(|viewer| viewer.account)
+    }
+
     /// The viewer whose login is for `account`, or else the first.
     pub(super) fn viewer_for(&self, account: Address) -> Result<Viewer, RpcError> {
         let own = self.viewers()?.find(|viewer| viewer.account == Some(account));

@@ -33,7 +33,10 @@ pub(super) fn call(reader: &Reader<'_>, object: CallObject, id: BlockId) -> Resu
     let result = old.view(Some(&mut (&mut keep_sender, &mut checker)));
     match checker.refusal {
         Some(refusal) => Err(refusal),
-        None => output(result?),
+        None => {
+            old.check_balances()?;
+            output(result?)
+        }
     }
 }
 

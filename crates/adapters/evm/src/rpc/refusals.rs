@@ -58,6 +58,9 @@ fn explanation(
     if let Some(signature) = signature {
         text += &format!(". The function is {signature}");
     }
+    if signature == Some("receive") {
+        text += ", or one with the selector zero if the call had input";
+    }
     if is_anonymous && matches!(refusal, Refusal::Caller(_)) {
         text += ". The caller has not logged in, which it can do with synod_login";
         // The manager has chosen the callers of this function. Advice to open it would undo that.

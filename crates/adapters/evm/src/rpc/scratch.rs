@@ -1,7 +1,7 @@
 //! A state in memory on top of a committed one, for calls, simulations and traces.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_consensus::Header;
 use alloy_eips::eip2935::HISTORY_STORAGE_ADDRESS;
@@ -16,6 +16,7 @@ use super::slots;
 use super::viewer::Viewer;
 use crate::access_rules::entry_point::is_entry_point;
 use crate::error::StateError;
+use crate::execution::marks::BalanceWatch;
 use crate::formats::live_header::parent_slot;
 use crate::state::settle::is_removed;
 use crate::state::store::Store;
@@ -24,6 +25,10 @@ use crate::state::store::Store;
 pub(super) struct Scratch<'a> {
     pub(super) store: Store<'a, State>,
     viewer: Viewer,
+    /// The accounts whose balances the request knows besides the viewer's: it has logged them in, or has overridden their balances.
+    pub(super) known_balances: BTreeSet<Address>,
+    /// Whether a contract has got zero in place of a hidden balance.
+    pub(super) has_hidden_a_balance: Cell<bool>,
     /// Whether hidden storage is unreadable: see [`super::blind`].
     pub(super) is_blind: bool,
     /// The results of [`Self::is_public_entry_point`], so that a call searches each code once.
@@ -48,6 +53,8 @@ impl<'a> Scratch<'a> {
         Self {
             store,
             viewer,
+            known_balances: BTreeSet::new(),
+            has_hidden_a_balance: Cell::new(false),
             is_blind: false,
             entry_points: RefCell::new(BTreeMap::new()),
             accounts: BTreeMap::new(),
@@ -63,20 +70,24 @@ impl<'a> Scratch<'a> {
     /// The account at `address`, which exists from now on.
     pub(super) fn change(&mut self, address: Address) -> Result<&mut Changed, StateError> {
         if !self.accounts.contains_key(&address) {
-            let info = self.viewer.info(&self.store, address)?.unwrap_or_default();
+            let info = self.committed_info(address)?.unwrap_or_default();
             self.accounts.insert(address, Some(Changed { info, slots: BTreeMap::new(), keeps_storage: true }));
         }
         Ok(self.accounts.entry(address).or_default().get_or_insert_default())
     }
 
-    /// Adds the balance of the account of another login.
-    pub(super) fn show_balance_of(&mut self, login: Viewer) -> Result<(), StateError> {
-        if let Some(account) = login.account
-            && let Some(info) = login.info(&self.store, account)?
-        {
-            self.change(account)?.info = info;
+    fn committed_info(&self, address: Address) -> Result<Option<AccountInfo>, StateError> {
+        if self.known_balances.contains(&address) {
+            return self.store.info(address);
         }
-        Ok(())
+        self.viewer.info(&self.store, address)
+    }
+
+    fn is_balance_hidden(&self, address: Address) -> Result<bool, StateError> {
+        if self.known_balances.contains(&address) {
+            return Ok(false);
+        }
+        self.viewer.is_balance_hidden(&self.store, address, &self.basic_ref(address)?.unwrap_or_default())
     }
 
     /// Whether `address` is an EntryPoint with its preset, under which everyone reads all that it stores: deposits and nonces.
@@ -135,13 +146,22 @@ impl<'a> Scratch<'a> {
     }
 }
 
+impl BalanceWatch for Scratch<'_> {
+    fn note_read(&self, address: Address) {
+        // If the account is unreadable, the instruction itself ends the run.
+        if self.is_balance_hidden(address) == Ok(true) {
+            self.has_hidden_a_balance.set(true);
+        }
+    }
+}
+
 impl DatabaseRef for Scratch<'_> {
     type Error = StateError;
 
     fn basic_ref(&self, address: Address) -> Result<Option<AccountInfo>, StateError> {
         match self.accounts.get(&address) {
             Some(changed) => Ok(changed.as_ref().map(|changed| changed.info.clone())),
-            None => self.viewer.info(&self.store, address),
+            None => self.committed_info(address),
         }
     }
 

@@ -41,11 +41,14 @@ fn run(mut simulation: Simulation<'_>) -> Result<Bytes, RpcError> {
         let result =
             if keep_sender.is_enabled { simulation.view(Some(&mut keep_sender))? } else { simulation.view(None)? };
         if !simulation.has_refused_preview.get() {
+            simulation.check_balances()?;
             return output(result);
         }
         simulation.scratch.is_blind = true;
     }
-    output(blind::view(&simulation)?)
+    let result = blind::view(&simulation)?;
+    simulation.check_balances()?;
+    output(result)
 }
 
 /// Whether the state after the block `id` is too old for an ordinary call of this reader, and the instance has access rules.

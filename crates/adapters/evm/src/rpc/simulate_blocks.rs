@@ -143,9 +143,7 @@ pub(super) fn simulate(reader: &Reader<'_>, params: &Params<'_>, json: &mut Json
     };
     let mut scratch = Scratch::new(store, reader.viewer()?);
     // Each logged-in account may send, so each needs its balance.
-    for viewer in reader.viewers()?.skip(1) {
-        scratch.show_balance_of(viewer)?;
-    }
+    scratch.known_balances.extend(reader.accounts());
     let current = Simulation::in_block(reader, scratch, &parent.header);
     let trie = StateTrie::load(reader, store.before)?;
     let mut simulator = Simulator { request, current, trie, gas_left: call_gas_max(reader.instance) };
@@ -343,6 +341,7 @@ impl Simulator<'_> {
         } else {
             self.current.observe()?
         };
+        self.current.check_balances()?;
         match outcome {
             Ok(outcome) => Ok(outcome),
             Err(RunError::Transaction(invalid)) => {

@@ -20,6 +20,7 @@ use super::scratch::Scratch;
 use super::viewer::Viewer;
 use super::visible::Visible;
 use crate::access_rules::gate::{Gate, Initiator};
+use crate::access_rules::proposed::Proposed;
 use crate::error::{RunError, StateError};
 use crate::execution::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose};
 use crate::execution::frames::NOT_A_DEPLOYER;
@@ -57,6 +58,8 @@ pub(super) struct Simulation<'a> {
     public: Option<PublicContracts<'a>>,
     /// `None` within a privacy group, whose state has no access rules.
     pub(super) gate_source: Option<GateSource<'a>>,
+    /// Replaces the records of that source while the [check](super::check) tries rules that are not in force.
+    pub(super) proposed: Option<Proposed<Store<'a, State>>>,
 }
 
 /// What each run of a simulation makes its gate from.
@@ -137,6 +140,7 @@ impl<'a> Simulation<'a> {
             refusal: is_beyond.then_some(BEYOND_LIMITS),
         });
         let mut scratch = Scratch::new(store, viewer);
+        scratch.known_balances.extend(reader.accounts());
         scratch.is_blind = !viewer.sees_all && !overrides.is_empty();
         let mut header = header(reader, &mut scratch, id)?;
         if must_be_recent || is_limited && !is_beyond {
@@ -181,6 +185,7 @@ impl<'a> Simulation<'a> {
             has_refused_preview: Cell::new(false),
             public,
             gate_source: GateSource::of(reader),
+            proposed: None,
         })
     }
 
@@ -214,6 +219,7 @@ impl<'a> Simulation<'a> {
             has_refused_preview: Cell::new(false),
             public: None,
             gate_source: GateSource::of(reader),
+            proposed: None,
         }
     }
 
@@ -223,10 +229,27 @@ impl<'a> Simulation<'a> {
         self.unproven
     }
 
+    /// Whether a run has got zero in place of a hidden balance, so that a transaction might have another result.
+    pub(super) fn has_read_hidden_balance(&self) -> bool {
+        let public = self.public.as_ref().map(|public| &public.scratch);
+        public.into_iter().chain([&self.scratch]).any(|scratch| scratch.has_hidden_a_balance.get())
+    }
+
+    /// Refuses the results of such runs. The error names no address, because that may come from hidden storage.
+    pub(super) fn check_balances(&self) -> Result<(), RpcError> {
+        if !self.has_read_hidden_balance() {
+            return Ok(());
+        }
+        Err(RpcError::unauthorized(
+            "the call reads the balance of an account, which is hidden on a confidential network; log that account in with synod_login",
+        ))
+    }
+
     /// The gate for one run; `None` if the state has no access rules.
     pub(super) fn gate(&self) -> Result<Option<Gate<'_>>, StateError> {
         let Some(GateSource { store, initiator, now }) = &self.gate_source else { return Ok(None) };
-        let mut gate = Gate::new(store.records(), *initiator, *now)?;
+        let records = self.proposed.as_ref().map_or_else(|| store.records(), Proposed::records);
+        let mut gate = Gate::new(records, *initiator, *now)?;
         // A blind call has no data to protect. And with the code of a chosen caller, a table's decision would show whom that account has named.
         if let Some(gate) = gate.as_mut().filter(|_| self.scratch.is_blind) {
             gate.options.is_enforced = false;
@@ -239,8 +262,16 @@ impl<'a> Simulation<'a> {
         &'s self,
         inspector: Option<&mut dyn Inspector<ScratchContext<'s>>>,
     ) -> Result<ExecutionResult, RpcError> {
+        Ok(self.view_with_state(inspector)?.result)
+    }
+
+    /// Like [`Self::view`], with the state that the call leaves. The viewer must not get that state.
+    pub(super) fn view_with_state<'s>(
+        &'s self,
+        inspector: Option<&mut dyn Inspector<ScratchContext<'s>>>,
+    ) -> Result<ResultAndState, RpcError> {
         let (outcome, _) = self.try_transact(self.tx.gas_limit, VIEW_PERMUTATIONS_MAX, inspector)?;
-        Ok(outcome.map_err(|error| self.refused(error))?.result)
+        outcome.map_err(|error| self.refused(error))
     }
 
     /// Runs the call with an inspector, which sees all data of contracts. So does the result: only a viewer that
@@ -306,11 +337,12 @@ impl<'a> Simulation<'a> {
         let (cfg, block, precompiles) = (self.cfg.clone(), self.block.clone(), self.precompiles.clone());
         let public = self.public.as_ref().map(|public| PublicState {
             database: &public.scratch,
+            balance_watch: Some(&public.scratch),
             access_rules: &public.latest,
             sender: public.sender,
             refusal: public.refusal,
         });
-        let marks = Marks { public, ..Marks::new(meter, permutations_max, gate) };
+        let marks = Marks { public, balance_watch: Some(&self.scratch), ..Marks::new(meter, permutations_max, gate) };
         let database = self.scratch.database();
         let (outcome, marks) = match inspector {
             Some(inspector) => {

@@ -44,11 +44,12 @@ pub(super) fn public(state: &Store<'_, State>, address: Address, slot: U256) -> 
     if PROXY_SLOTS.contains(&slot) || address == HISTORY_STORAGE_ADDRESS {
         return state.slot(address, slot).map(Some);
     }
-    match state.account(address)?.and_then(|account| account.code_hash) {
-        Some(_) => Ok(None),
-        // An account that has ended its delegation (EIP-7702) keeps its storage, which stays hidden in this way.
-        None => Ok(Some(U256::ZERO)),
+    // An account that has ended its delegation (EIP-7702) keeps its storage, and has a nonce. Any other account without code has never run.
+    let account = state.account(address)?.unwrap_or_default();
+    if account.code_hash.is_some() || account.nonce > 0 {
+        return Ok(None);
     }
+    Ok(Some(state.slot(address, slot)?).filter(U256::is_zero))
 }
 
 /// Whether the table of `safe` lets the viewer call `getStorageAt`, with which a Safe returns any of its slots.

@@ -36,7 +36,8 @@ use crate::access_rules::gate::Initiator;
 use crate::error::StateError;
 use crate::formats::block::{Block, Position};
 use crate::formats::hex::Word;
-use crate::formats::signed::{self, Fees, SignedTransaction};
+use crate::formats::receipt::Receipt;
+use crate::formats::signed::{self, Envelope, Fees, SignedTransaction};
 use crate::state::store::Store;
 
 /// The most memory that one trace takes, in bytes: some 50,000 steps with their stacks.
@@ -73,6 +74,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             let simulation = Simulation::new(reader, params.required(0)?, block, overrides, gas_max)?;
             let Some(outer) = outer else { return trace(&simulation, &options.options, json).map(drop) };
             let (outcome, logs) = simulation.observe()?.map_err(|error| simulation.refused(error))?;
+            simulation.check_balances()?;
             outer.write(reader, json, (&simulation.tx, &outcome.result), &logs, true)
         }
         _ => {
@@ -151,40 +153,13 @@ fn trace_transaction(
     Asked { options, outer }: &Asked,
     json: &mut Json,
 ) -> Result<(), RpcError> {
-    let (instance, viewer) = (reader.instance, reader.viewer()?);
     let envelope = signed::decode(&stored.raw).map_err(|_| StateError::Damaged("transaction"))?;
     if let Outcome::Foreign { has_succeeded, logs } = outcome {
         let outer = outer.expect("a viewer that sees all owns each transaction");
         return outer.write_foreign(json, (stored.sender, &envelope), has_succeeded, &logs);
     }
     let receipt = reader.receipt(Position { block: block.header.number, index })?;
-    let store = Store { before: Some(receipt.seqno.unwrap_or(block.begins)), ..reader.store };
-    // The transaction has seen all balances.
-    let scratch = Scratch::new(store, Viewer { sees_all: true, ..viewer });
-    let mut simulation = Simulation::in_block(reader, scratch, &block.header);
-    // Without parties, the policy was transparent, and no organisation had rights.
-    let initiator =
-        receipt.parties.map_or(Initiator::Nodes, |parties| submitter::initiator(stored.sender, parties.submitter));
-    simulation.gate_source = Some(GateSource { store, initiator, now: block.header.timestamp });
-    block.extras.authority.inspect(|authority| authority.apply(&mut simulation.block, &mut simulation.cfg));
-    simulation.block.prevrandao = receipt.randomness.or(simulation.block.prevrandao);
-    let is_live = instance.is_live_at(block.header.number);
-    simulation.tx =
-        signed::tx_env(&envelope, stored.sender, if is_live { Fees::Free } else { Fees::Signed }, reader.store.meter);
-    simulation.tx.gas_limit = receipt.gas_cap.unwrap_or(simulation.tx.gas_limit);
-    if is_live {
-        simulation.scratch.note_parent(&block.header, simulation.cfg.spec)?;
-    }
-    if receipt.parties.is_some() {
-        simulation.tx.access_list.0.clear();
-    }
-    if receipt.seqno.is_none() {
-        // A marker has no gas. Explorers need a trace of each transaction, so it appears as a call without effect.
-        simulation.tx.gas_limit = MARKER_GAS;
-        if !is_live {
-            return Err(RpcError::server("the import lacks the content of private transactions"));
-        }
-    }
+    let simulation = replay(reader, block, (stored.sender, &envelope), &receipt)?;
     let result = match outer {
         None => trace(&simulation, options, json)?,
         Some(outer) => {
@@ -201,6 +176,43 @@ fn trace_transaction(
         return Err(RpcError::server("the transaction has another result under the current limits of the instance"));
     }
     Ok(())
+}
+
+/// The transaction of `sender` in `block`, ready to run again on the state before it.
+pub(super) fn replay<'a>(
+    reader: &'a Reader<'a>,
+    block: &Block,
+    (sender, envelope): (Address, &Envelope),
+    receipt: &Receipt,
+) -> Result<Simulation<'a>, RpcError> {
+    let instance = reader.instance;
+    let store = Store { before: Some(receipt.seqno.unwrap_or(block.begins)), ..reader.store };
+    // The transaction has seen all balances.
+    let scratch = Scratch::new(store, Viewer { sees_all: true, ..Viewer::new(instance, reader.actor.id) });
+    let mut simulation = Simulation::in_block(reader, scratch, &block.header);
+    // Without parties, the policy was transparent, and no organisation had rights.
+    let initiator = receipt.parties.map_or(Initiator::Nodes, |parties| submitter::initiator(sender, parties.submitter));
+    simulation.gate_source = Some(GateSource { store, initiator, now: block.header.timestamp });
+    block.extras.authority.inspect(|authority| authority.apply(&mut simulation.block, &mut simulation.cfg));
+    simulation.block.prevrandao = receipt.randomness.or(simulation.block.prevrandao);
+    let is_live = instance.is_live_at(block.header.number);
+    simulation.tx =
+        signed::tx_env(envelope, sender, if is_live { Fees::Free } else { Fees::Signed }, reader.store.meter);
+    simulation.tx.gas_limit = receipt.gas_cap.unwrap_or(simulation.tx.gas_limit);
+    if is_live {
+        simulation.scratch.note_parent(&block.header, simulation.cfg.spec)?;
+    }
+    if receipt.parties.is_some() {
+        simulation.tx.access_list.0.clear();
+    }
+    if receipt.seqno.is_none() {
+        // A marker has no gas. Explorers need a trace of each transaction, so it appears as a call without effect.
+        simulation.tx.gas_limit = MARKER_GAS;
+        if !is_live {
+            return Err(RpcError::server("the import lacks the content of private transactions"));
+        }
+    }
+    Ok(simulation)
 }
 
 /// Enough for the input of a marker.

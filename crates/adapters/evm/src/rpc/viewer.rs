@@ -126,18 +126,39 @@ impl Viewer {
         }
     }
 
-    /// The account at `address`. The balances of other users are zero; those of contracts are open.
+    /// The account at `address`, with zero in place of a [hidden balance](Self::is_balance_hidden).
     pub(crate) fn info(&self, store: &Store<'_, State>, address: Address) -> Result<Option<AccountInfo>, StateError> {
         let Some(info) = store.info(address)? else { return Ok(None) };
-        if self.sees_all || self.account == Some(address) || info.balance.is_zero() {
-            return Ok(Some(info));
-        }
-        let code = store.code(info.code_hash)?;
-        if !code.is_empty() && !code.is_eip7702() {
+        if self.sees_all || self.account == Some(address) || info.balance.is_zero() || is_contract(store, &info)? {
             return Ok(Some(info));
         }
         Ok(Some(AccountInfo { balance: U256::ZERO, ..info }).filter(|info| !info.is_empty()))
     }
+
+    /// Whether the viewer must not learn the balance of `account`, which is at `address`. The balances of contracts are open.
+    ///
+    /// An empty account counts too, or the error would show which accounts are funded. But without any ether, zero is the true answer.
+    pub(super) fn is_balance_hidden(
+        &self,
+        store: &Store<'_, State>,
+        address: Address,
+        account: &AccountInfo,
+    ) -> Result<bool, StateError> {
+        if self.sees_all || self.account == Some(address) || !store.has_ether() {
+            return Ok(false);
+        }
+        Ok(!is_contract(store, account)?)
+    }
+}
+
+/// Whether `account` has code other than a delegation (EIP-7702).
+fn is_contract(store: &Store<'_, State>, account: &AccountInfo) -> Result<bool, StateError> {
+    let code = match &account.code {
+        // The store lacks the code that a simulation has created.
+        Some(code) => code.clone(),
+        None => store.code(account.code_hash)?,
+    };
+    Ok(!code.is_empty() && !code.is_eip7702())
 }
 
 /// The sender of an organisation's calls without a proven account. It is a digest, so it has no key, no code, and the nonce 0.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use synod_kv::{Lookup, Tx};
 
-use super::{LiveInstance, Settings};
+use super::{LiveInstance, Settings, note_ether};
 use crate::access::setup;
 use crate::access_rules::settings::AccessSettings;
 use crate::formats::instance::{Instance, Policy};
@@ -56,6 +56,9 @@ fn follow(tx: &mut Tx<'_>, before: &LiveInstance, after: &LiveInstance, policy: 
     }
     if next != instance {
         put_instance(tx, name, &next);
+    }
+    if after.has_ether() {
+        note_ether(tx, name);
     }
     sources::install(tx, name)?;
     let silent = AccessSettings::default();

@@ -31,9 +31,9 @@ use crate::live::trailing::EMPTY_BLOCKS_DEFAULT;
 use crate::meter::BYTE_GAS;
 use crate::privacy::party::{self, ACTOR_KEYS_MAX};
 use crate::state::alloc::Alloc;
-use crate::state::maps::SETTINGS;
+use crate::state::maps::{Maps, SETTINGS};
 use crate::state::predeploys;
-use crate::state::store::{self, CAP_GAS, IMPORT, put_instance};
+use crate::state::store::{self, CAP_GAS, HAS_ETHER, IMPORT, put_instance};
 
 /// The settings: the network's live instances, and permission for historic ones.
 #[derive(Debug, Deserialize)]
@@ -64,6 +64,9 @@ pub(crate) struct Settings {
 
 /// The first revision under which a new instance keeps its block 0 in the state, where no deletion reaches it.
 const BLOCK_ZERO_REVISION: u8 = 4;
+
+/// The first revision under which the state says whether an instance has ether.
+const ETHER_REVISION: u8 = 5;
 
 /// The latest revision of what calls do. Validators that lack one would accuse a leader that follows it, so members must decide it.
 ///
@@ -158,6 +161,15 @@ pub(crate) fn write_genesis(tx: &mut Tx<'_>, settings: &[u8]) -> Result<(), Stri
     Ok(())
 }
 
+/// Records that the live instance with this name [has ether](HAS_ETHER), so that readers get an error for a hidden balance.
+fn note_ether(tx: &mut Tx<'_>, name: &str) {
+    let Ok(Some(instance)) = store::instance(&*tx, name) else { return };
+    let meta = Maps::of(name, &instance).meta;
+    if store::revision(tx) >= ETHER_REVISION && !tx.has(&meta, HAS_ETHER) {
+        tx.put(&meta, HAS_ETHER, [1]);
+    }
+}
+
 impl Settings {
     /// Refuses to go back from revision 3, because earlier ones let private transactions call from the zero address.
     ///
@@ -234,7 +246,11 @@ impl LiveInstance {
     pub(crate) fn create(mut self, tx: &mut Tx<'_>, policy: Policy) -> Result<(), String> {
         let name = self.name.clone();
         let access = self.access.take().unwrap_or_default();
+        let has_ether = self.has_ether();
         self.write(tx, policy)?;
+        if has_ether {
+            note_ether(tx, &name);
+        }
         sources::install(tx, &name)?;
         setup::configure(tx, &name, &access, None)
     }
@@ -278,6 +294,11 @@ impl LiveInstance {
             tx.put(&chain.maps.meta, store::BLOCK_ZERO, block_zero.encode());
         }
         Ok(())
+    }
+
+    /// Whether any account can have a balance.
+    fn has_ether(&self) -> bool {
+        self.continues.is_some() || self.alloc.0.values().any(|account| !account.balance.0.is_zero())
     }
 
     /// The immutable settings that differ from `other`.

@@ -27,6 +27,8 @@ pub(crate) const HEAD: &[u8] = b"head";
 
 /// Key in the meta map: the record of block 0, if the instance was created under revision 4 or a later one.
 pub(crate) const BLOCK_ZERO: &[u8] = b"block 0";
+/// Key in the meta map, from revision 5 on: there if the instance has begun with ether, or continues an import. No block creates ether.
+pub(crate) const HAS_ETHER: &[u8] = b"has ether";
 /// Key in the meta map: the current block of a historic instance, as a [`Block`] without results.
 pub(crate) const OPEN: &[u8] = b"open";
 /// Key in the meta map: the progress of the open block, as [`crate::chain::Progress`].
@@ -129,6 +131,11 @@ impl<'a, L: Lookup> Store<'a, L> {
             account_id: None,
         };
         Ok(self.account(address)?.map(info))
+    }
+
+    /// Whether the instance is [known to have ether](HAS_ETHER).
+    pub(crate) fn has_ether(&self) -> bool {
+        self.view.has(&self.maps.meta, HAS_ETHER)
     }
 
     /// The word in a storage slot.
@@ -250,6 +257,12 @@ impl<'a, L: Lookup> Store<'a, L> {
     pub(crate) fn receipt(&self, position: Position) -> Result<Option<Receipt>, StateError> {
         let record = self.maps.receipts.get(self.view, &self.maps.key(&position.key()))?;
         record.map(|record| Receipt::decode(record.as_slice())).transpose()
+    }
+
+    /// Whether the transaction at `position`, which exists, has succeeded.
+    pub(crate) fn has_succeeded(&self, position: Position) -> Result<bool, StateError> {
+        let record = self.maps.receipts.get(self.view, &self.maps.key(&position.key()))?;
+        Receipt::decode_success(record.ok_or(StateError::Damaged("receipt"))?.as_slice())
     }
 
     /// The first position with a receipt, from `from` up to the end of the block `last`.

@@ -161,15 +161,18 @@ pub async fn address(chain: &Chain<'_>, address: Address) -> Reply {
         page: Page<'p>,
         chain: &'p Chain<'p>,
         address: Address,
-        balance: U256,
+        /// `None` if it is hidden.
+        balance: Option<U256>,
         nonce: U64,
         code: Bytes,
         latest: LatestLogs,
         contracts: Contracts,
     }
-    let balance = chain.call("eth_getBalance", (address, "latest")).await?;
     let nonce = chain.call("eth_getTransactionCount", (address, "latest")).await?;
-    let code = chain.call("eth_getCode", (address, "latest")).await?;
+    let code: Bytes = chain.call("eth_getCode", (address, "latest")).await?;
+    let balance = chain.try_each::<U256>("eth_getBalance", vec![(address, "latest")]).await.pop().flatten();
+    // A hidden balance is an error. Before revision 5, it is zero.
+    let balance = balance.filter(|balance| !(chain.is_confidential && code.is_empty() && balance.is_zero()));
     let word = address.into_word();
     let filters = |from, to| {
         vec![

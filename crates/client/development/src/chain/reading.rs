@@ -172,7 +172,7 @@ impl Chain {
             return Vec::new();
         }
         if method == "eth_getBalance" {
-            // A test can set any balance, and the adapter would answer with a zero instead of an error.
+            // A test can set any balance, so it may read any.
             return Vec::from_iter(param::<Address>(params, 0));
         }
         if RECORDS.iter().any(|beginning| method.starts_with(beginning)) {

@@ -87,7 +87,8 @@ impl Chain {
         }
         self.pending.clear();
         self.commit_block(&logged);
-        if client.is_hardhat {
+        // The adapter's own error for a failed transaction lacks the reason, because the state has no logins.
+        if client.is_hardhat || answer.is_err() {
             self.check_success(client, hash)?;
         }
         answer

@@ -1,11 +1,8 @@
 //! Estimates for a `from` that has not logged in.
 
-use alloy_consensus::TxEip1559;
-
 use super::*;
-use crate::common::wallet::eip1559;
 
-const UNTRIED: u64 = 14_950_521;
+const UNTRIED: u64 = 15_000_000;
 
 /// Reverts unless its caller is the holder.
 fn picky_contract(world: &mut World) -> Address {
@@ -18,13 +15,6 @@ fn estimate(world: &mut World, from: u8, to: Address, input: Bytes) -> Result<u6
         Some(gas) => Ok(gas.parse::<U256>().unwrap().to()),
         None => Err(answer["error"]["message"].as_str().unwrap().to_owned()),
     }
-}
-
-fn send_with_gas(world: &mut World, sender: u8, to: Address, gas_limit: u64) -> Value {
-    let nonce = world.nonces.entry(sender).or_default();
-    let raw = Wallet::new(sender).signed(TxEip1559 { gas_limit, ..eip1559(*nonce, to.into(), 0, Bytes::new()) });
-    *nonce += 1;
-    world.rpc(&org(sender), "eth_sendRawTransaction", json!([raw]))
 }
 
 #[test]
@@ -71,26 +61,15 @@ fn the_registry_needs_no_login() {
 }
 
 #[test]
-fn what_the_estimate_could_not_try_fails_when_it_is_sent() {
+fn an_estimate_shows_nothing_about_its_sender() {
     let mut world = new_world();
     let picky = picky_contract(&mut world);
     assert_eq!([HOLDER, RIVAL].map(|from| estimate(&mut world, from, picky, Bytes::new())), [Ok(UNTRIED), Ok(UNTRIED)]);
-    assert!(send_with_gas(&mut world, HOLDER, picky, UNTRIED)["result"].is_string());
-
-    let answer = send_with_gas(&mut world, RIVAL, picky, UNTRIED);
-    assert_eq!(answer["error"]["code"], 3, "{answer}");
-    let message = answer["error"]["message"].as_str().unwrap();
-    let hash = message.split(' ').find(|word| word.starts_with("0x")).unwrap().parse().unwrap();
-    assert_eq!(world.receipt(&org(RIVAL), hash)["status"], "0x0");
-
-    // A sender that has chosen its gas has relied on no estimate.
-    assert!(send_with_gas(&mut world, RIVAL, picky, 15_000_000)["result"].is_string());
 }
 
 #[test]
-fn revision_3_keeps_its_answers() {
+fn revision_3_tries_no_call() {
     let mut world = world_of_revision_3();
-    let (picky, notes) = (picky_contract(&mut world), world.notes);
-    assert_eq!(estimate(&mut world, HOLDER, notes, input("upgradeTo(address)", &[])), Ok(15_000_000));
-    assert!(send_with_gas(&mut world, RIVAL, picky, UNTRIED)["result"].is_string());
+    let notes = world.notes;
+    assert_eq!(estimate(&mut world, HOLDER, notes, input("upgradeTo(address)", &[])), Ok(UNTRIED));
 }

@@ -255,9 +255,12 @@ impl<'a> Call<'a> {
         let Some(transaction) = self.transaction.as_ref().filter(|_| is_overtaken) else { return };
         let hash = format!("\"{}\"", transaction.hash());
         let params = format!("[{hash}]");
-        if let Ok(receipt) = upstream.call("eth_getTransactionReceipt", &params).await {
-            let result = if self.is_sync { receipt.get().to_owned() } else { hash };
-            self.answer_with(Ok(result));
+        let Ok(receipt) = upstream.call("eth_getTransactionReceipt", &params).await else { return };
+        if self.is_sync {
+            self.answer_with(Ok(receipt.get().to_owned()));
+        } else if !has_failed(&receipt) {
+            // On a confidential instance, a hash reports a success. So a failed transaction keeps its error.
+            self.answer_with(Ok(hash));
         }
     }
 
@@ -271,6 +274,10 @@ impl<'a> Call<'a> {
         let answer = RawValue::from_string(member(self.id.unwrap_or("null"), result));
         self.answer = Some(answer.expect("the id and the result are JSON"));
     }
+}
+
+fn has_failed(receipt: &RawValue) -> bool {
+    serde_json::from_str::<serde_json::Value>(receipt.get()).is_ok_and(|receipt| receipt["status"] == "0x0")
 }
 
 /// Adds the sender to each transaction, and leaves out those with an invalid signature.
