@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { request } from "@synod/contracts";
 import { ZeroAddress, ZeroHash, toBeHex } from "ethers";
-import { actorId, confirmed, deploy, identity, newUsers, provider, reverts } from "./network.mjs";
+import { actorId, confirmed, deployOpen, identity, newUsers, provider, reverts } from "./network.mjs";
 
 const [alice, bob, eve] = await newUsers();
-const mailbox = await deploy("Mailbox", alice);
+const mailbox = await deployOpen("Mailbox", alice);
 
 test("a rule for events does not expose the transaction", async () => {
   const { hash } = await confirmed(mailbox.post(bob.address, "hello"));
@@ -18,7 +18,7 @@ test("a rule for events does not expose the transaction", async () => {
 });
 
 test("rules can name an organisation, a function and a sender", async () => {
-  const bulletin = await deploy("Bulletin", alice, `0x${actorId(identity(2))}`);
+  const bulletin = await deployOpen("Bulletin", alice, `0x${actorId(identity(2))}`);
   const { hash } = await confirmed(bulletin.announce());
   const events = (user) => bulletin.connect(provider(user.gateway)).queryFilter("Announced", 0);
   assert.equal((await events(bob)).length, 1);

@@ -6,15 +6,15 @@ import { ZeroAddress, ZeroHash, getBytes, id, toBeHex } from "ethers";
 import { createWalletClient, http } from "viem";
 import { privateKeyToAccount } from "viem/accounts";
 import { createSiweMessage, parseSiweMessage } from "viem/siwe";
-import { confirmed, deploy, newUsers, provider, reverts } from "./network.mjs";
+import { confirmed, deployOpen, newUsers, provider, reverts } from "./network.mjs";
 
 const UNPROVEN = { name: "RpcError", code: -32001 };
 const DAY_SECONDS = 86_400;
 
 const [alice, bob, eve] = await newUsers();
-const token = await deploy("Deposit", alice);
+const token = await deployOpen("Deposit", alice);
 await confirmed(token.transfer(bob.address, 7));
-const notes = (await deploy("Notes", alice)).connect(provider(eve.gateway));
+const notes = (await deployOpen("Notes", alice)).connect(provider(eve.gateway));
 await confirmed(notes.connect(bob.wallet).write("secret"));
 
 const balanceOfBob = await token.balanceOf.populateTransaction(bob.address);

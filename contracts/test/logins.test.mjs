@@ -13,7 +13,7 @@ import { createProvider } from "@synod/contracts/provider";
 import { BrowserProvider, HDNodeWallet, Wallet, encryptKeystoreJson, getBytes } from "ethers";
 import { createPublicClient, custom } from "viem";
 import { privateKeyToAccount } from "viem/accounts";
-import { artifacts, confirmed, deploy, gateways, newUsers, provider, until } from "./network.mjs";
+import { artifacts, confirmed, deployOpen, gateways, newUsers, provider, until } from "./network.mjs";
 
 const UNPROVEN = { code: -32001 };
 const SEPOLIA = 11_155_111;
@@ -21,7 +21,7 @@ const MINUTE_MS = 60_000;
 
 const [issuer] = await newUsers();
 const gateway = gateways[1];
-const token = await deploy("Deposit", issuer);
+const token = await deployOpen("Deposit", issuer);
 const { abi } = artifacts.Deposit;
 const [first, second, third] = [1, 2, 3].map(() => Wallet.createRandom());
 for (const [index, holder] of [first, second, third].entries()) await confirmed(token.transfer(holder.address, index + 1));

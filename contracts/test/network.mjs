@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
-import { login, request } from "@synod/contracts";
+import { login, open, request } from "@synod/contracts";
 import { Contract, ContractFactory, JsonRpcProvider, Wallet } from "ethers";
 
 /** Only failing tests wait this long. */
@@ -34,6 +34,19 @@ export async function deploy(name, user, ...args) {
   const contract = await new ContractFactory(abi, bytecode, user.wallet).deploy(...args);
   await confirmed(contract.deploymentTransaction());
   return new Contract(contract.target, abi, user.wallet);
+}
+
+/** Deploys a contract whose own code decides who reads. */
+export async function deployOpen(name, user, ...args) {
+  const contract = await deploy(name, user, ...args);
+  await openToAll(contract.target, user);
+  return contract;
+}
+
+/** Opens a contract of `user`, and waits until all gateways know that. */
+export async function openToAll(address, user) {
+  await open(user.gateway, address);
+  await confirmed(user.wallet.sendTransaction({ to: user.address }));
 }
 
 /** Waits until all gateways have the block of `transaction`, and returns the receipt. */

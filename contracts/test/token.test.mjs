@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { getRules, nameReader } from "@synod/contracts";
 import { ContractFactory, ZeroAddress } from "ethers";
 import {
-  actorId, artifacts, confirmed, deploy, identity, member, newUsers, provider, reverts, startGateway, synod, until,
+  actorId, artifacts, confirmed, deployOpen, identity, member, newUsers, provider, reverts, startGateway, synod, until,
 } from "./network.mjs";
 
 const TOMORROW = new Date(Date.now() + 86_400_000);
@@ -16,7 +16,7 @@ const anonymous = { wallet: provider(eve.gateway) };
 
 /** Alice mints 1,000 tokens and sends 7 to Bob. `as(user)` is the token as that user sees it. */
 async function setUp() {
-  const token = await deploy("RegulatedToken", alice);
+  const token = await deployOpen("RegulatedToken", alice);
   const { hash } = await confirmed(token.transfer(bob.address, 7));
   const as = (user) => token.connect(user.wallet);
   const amounts = async (user, event) => (await as(user).queryFilter(event, 0)).map(({ args }) => args.value);
@@ -104,7 +104,7 @@ test("a spender reads a balance up to its allowance", async () => {
 
 test("a named reader reads for one holder, and only directly", async () => {
   const { token, as, amounts } = await setUp();
-  const meter = await deploy("GasMeter", eve);
+  const meter = await deployOpen("GasMeter", eve);
   await confirmed(token.approve(bob.address, 50));
   const name = async (reader, expiry) => confirmed(bob.wallet.provider.getTransaction(await nameReader(bob.wallet, reader, expiry)));
 
@@ -141,9 +141,9 @@ test("a regulator of the instance reads the tokens in its scope", async () => {
 });
 
 test("constant gas does not show balances", async () => {
-  const token = await deploy("RegulatedToken", alice);
+  const token = await deployOpen("RegulatedToken", alice);
   assert.equal((await getRules(alice.gateway, token.target)).constantGas, true);
-  await assertGasHidesBalances(token, await deploy("GasMeter", alice), bob.wallet, confirmed);
+  await assertGasHidesBalances(token, await deployOpen("GasMeter", alice), bob.wallet, confirmed);
 });
 
 // Anvil has Ethereum's prices and no registry, like an instance of revision 2.

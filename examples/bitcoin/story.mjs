@@ -31,6 +31,7 @@ mine(100);
 console.log("== Members name the token and a council of two of three. The nodes generate a key");
 const { abi, evm } = compile();
 const token = await (await new ContractFactory(abi, evm.bytecode, alice).deploy()).waitForDeployment();
+synod("contract", "open", token.target, "--yes");
 const council = [newKey(), newKey(), newKey()];
 writeFileSync("council.json", JSON.stringify(council));
 const settings = {

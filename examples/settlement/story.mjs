@@ -41,7 +41,7 @@ await admitInvestor(buyer, issuer, safe, market);
 await safe.execute(bond, "batchMint", [seller.address, buyer.address], [SELLER_BONDS, BUYER_BONDS]);
 await safe.execute(bond, "unpause");
 await safe.execute(cash, "transfer", buyer.address, PRICE);
-// The rival has a token too, without rules.
+// The rival has a token too, which only its own organisation can use.
 const unlisted = await deploy(rival, "ERC20PresetFixedSupply", "Points", "PTS", 700, rival.address);
 const recordBlock = (await unlisted.deploymentTransaction().wait()).blockNumber;
 await confirmed(unlisted.burn(1));
@@ -180,7 +180,7 @@ async function payCoupon() {
     say(`${holder.address} held ${position} bonds, and gets ${ethers.formatEther(position * COUPON_PER_BOND)} EUR`);
   }
   await refusal(bond.connect(rival.wallet).balanceOf(seller.address, atRecordDate), OLD_STATE_REFUSED);
-  assert.equal(await unlisted.balanceOf(rival.address, atRecordDate), 700n, "a token without rules has old balances too");
+  assert.equal(await unlisted.balanceOf(rival.address, atRecordDate), 700n, "a closed token has old balances too");
 
   // The owner's login as the Safe also shows the Safe's own cash, and the payment with which it was funded.
   const treasury = cash.connect(safe.reader);

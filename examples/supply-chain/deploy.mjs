@@ -1,4 +1,5 @@
 // Compiles and deploys the contract, and books the first shipments.
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { setTimeout } from "node:timers/promises";
@@ -13,6 +14,8 @@ export async function deploy(form, { supplier, carrier, customs, competitor }) {
   const { abi, evm } = compile(form);
   const contract = await new ContractFactory(abi, evm.bytecode, wallet(customs)).deploy(customs.address);
   await contract.waitForDeployment();
+  // Only customs could use its new contract. From here on, the contract's own code decides who reads.
+  execFileSync("synod", ["contract", "open", contract.target, "--yes", "--identity", customs.identity], { stdio: "pipe" });
   const send = async (party, method, ...args) => (await contract.connect(wallet(party))[method](...args)).wait();
 
   const booking = await send(supplier, "book", carrier.address,

@@ -35,15 +35,15 @@ const accounts = JSON.parse(read(resolve(SYNOD_DIR, "accounts.json")));
 const parties = {};
 for (const [index, [role, name]] of Object.entries(ORGANISATIONS).entries()) {
   const { address, private_key: key } = accounts[index];
-  parties[role] = { name, address, key, gateway: await startGateway(index + 1) };
+  const identity = `${SYNOD_DIR}/participants/participant-${index + 1}`;
+  parties[role] = { name, address, key, identity, gateway: await startGateway(identity) };
 }
 files.set("/settings.json", JSON.stringify({ form, parties, contract: await deploy(form, parties) }));
 
 console.log(`open ${origin}`);
 console.error(`the contract ${form === "plain" ? "does not check" : "checks"} who reads; stop with Ctrl-C`);
 
-async function startGateway(number) {
-  const identity = `${SYNOD_DIR}/participants/participant-${number}`;
+async function startGateway(identity) {
   const args = ["gateway", "--json", "--rpc-port", "0", "--identity", identity, "--allow-origin", origin];
   // The shell stops the gateway when its input closes. That happens when this process ends, even if it is killed.
   const script = 'trap "" INT; synod "$@" & exec >&-; read -r line; kill $! 2>/dev/null; wait';
@@ -53,5 +53,5 @@ async function startGateway(number) {
     output += chunk;
     if (output.endsWith("}\n")) return JSON.parse(output).url;
   }
-  throw new Error(`the gateway of participant ${number} did not start`);
+  throw new Error(`the gateway of ${identity} did not start`);
 }

@@ -38,7 +38,7 @@ contract=$(cast send --json --rpc-url "$SYNOD_RPC_URL" --private-key "$KEY" --cr
 read_as_rival() {
     cast call --rpc-url "$second_url" "$contract" 'balanceOf(address)(uint256)' "$issuer"
 }
-eventually prints '^[1-9]' read_as_rival
+eventually fails_with 'access rules:' read_as_rival
 follow develop/access-rules 'contract protect' ADDRESS "$contract" ISSUER "$issuer"
 eventually fails_with 'access rules:' read_as_rival
 prints '^A rival sees' synod contract show "$contract"

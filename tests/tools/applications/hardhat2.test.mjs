@@ -9,7 +9,7 @@ Object.assign(process.env, { GATEWAY: gateway, MNEMONIC: mnemonic, HARDHAT_NETWO
 process.env.MANIFEST_DEFAULT_DIR = `${scratch}/manifest`;
 
 const hardhat = (args, env) => run("node_modules/.bin/hardhat", args, { env });
-const protectToken = (address) => protect(gateway, address, { preset: "erc20", readers: [registrar.address] });
+const protectToken = (address) => protect(gateway, address, { readers: [registrar.address] }, { replace: true });
 
 const { ethers, upgrades } = createRequire(import.meta.url)("hardhat");
 

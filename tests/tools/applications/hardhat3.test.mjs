@@ -10,7 +10,7 @@ for (const strategy of ["basic", "create2"]) {
     const options = ["--network", "consortium", "--strategy", strategy, "--deployment-id", strategy];
     await hardhat3(["ignition", "deploy", "ignition/modules/Issue.js", ...options], { GATEWAY: gateway });
     const address = readJson(`hardhat3/ignition/deployments/${strategy}/deployed_addresses.json`)["Issue#Share"];
-    await protect(gateway, address, { preset: "erc20", readers: [registrar.address] });
+    await protect(gateway, address, { readers: [registrar.address] }, { replace: true });
     assert.equal(await (await inspect(address)).balanceOf(payee.address), 15n);
   });
 }

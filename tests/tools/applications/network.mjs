@@ -35,10 +35,10 @@ export async function deploy({ abi, bytecode }, ...args) {
   return (await new ContractFactory(abi, bytecode, registrar).deploy(...args)).waitForDeployment();
 }
 
-/** A token of which the registrar holds 500 units, and reads all. */
+/** A token of which the registrar holds 500 units, and reads all. Its organisation is no reader, so that one gateway suffices to test refusals. */
 export async function protectedShare() {
   const token = await deploy(share, registrar.address);
-  await protect(gateway, token.target, { preset: "erc20", readers: [registrar.address] });
+  await protect(gateway, token.target, { readers: [registrar.address] }, { replace: true });
   return token;
 }
 

@@ -10,7 +10,7 @@
 //   read(url, query)                        {symbol, balance, amounts, sender, receipt: {from, logs}, inBlock}
 import assert from "node:assert/strict";
 import { ZeroAddress } from "ethers";
-import { artifacts, confirmed, newUsers, reach, until } from "../../../contracts/test/network.mjs";
+import { artifacts, confirmed, newUsers, openToAll, reach, until } from "../../../contracts/test/network.mjs";
 
 export const { abi, bytecode } = artifacts.Deposit;
 
@@ -19,6 +19,7 @@ const MINTED = String(10n ** 24n);
 export async function check(tool) {
   const [sender, recipient, outsider] = await newUsers();
   const token = await tool.deploy(sender.gateway, sender.key);
+  await openToAll(token, sender);
   const transfer = (user, amount) => tool.transfer(sender.gateway, sender.key, token, user.address, amount);
   const watchers = await Promise.all([sender.gateway, recipient.url, outsider.url].map((url) => tool.watch(url, token)));
   try {

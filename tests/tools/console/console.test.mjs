@@ -209,6 +209,7 @@ async function checkPayments(sandbox, [buyer, seller]) {
   const payer = wallet(buyer.url, sandbox.accounts[0]);
   const payee = wallet(seller.url, sandbox.accounts[1]);
   const unprotected = await deploy("Token", payer);
+  synod(sandbox, "contract", "open", unprotected.target, "--yes");
   const cash = await deploy("Token", payer);
   await payer.provider.send("access_setRules", [cash.target, { preset: "erc20" }]);
   await (await unprotected.transfer(sandbox.accounts[2].address, 7n * 10n ** 18n)).wait();

@@ -30,11 +30,14 @@ test("concurrent sends get their own nonces and later blocks", async () => {
   assert.equal(new Set(await Promise.all([send(), send(), send()])).size, 3);
 });
 
-test("a failed transaction is an error only for Hardhat", async () => {
+test("a failed transaction is an error with its data for Hardhat", async () => {
   const transaction = { from, data: reverts, gas: "0x20000" };
   await assert.rejects(hardhat("eth_sendTransaction", transaction), { code: 3, data: "0x2a" });
   await assert.rejects(hardhat("eth_call", { data: halts }, "latest"), { data: "0x" });
-  assert.equal((await other("eth_sendTransaction", transaction)).length, 66);
+  // Other clients get what a confidential or a transparent network answers.
+  const isSynod = (await other("web3_clientVersion")).includes("synod");
+  if (isSynod) await assert.rejects(other("eth_sendTransaction", transaction), { code: 3 });
+  else assert.equal((await other("eth_sendTransaction", transaction)).length, 66);
 });
 
 test("only Hardhat's estimates of contracts are raised", async () => {
