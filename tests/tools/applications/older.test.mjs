@@ -3,11 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { login } from "@synod/contracts";
 import { hardhat3 } from "./hardhat3.mjs";
-import { confirmed, gateway, holder, mnemonic, protectedShare, registrar, run } from "./network.mjs";
+import { confirmed, deploy as deployContract, gateway, holder, mnemonic, registrar, run, share } from "./network.mjs";
 
 const MODULE = "ignition/modules/Issue.js";
 
-const token = await protectedShare();
+// The package sets rules only on current nodes. In this sandbox, `synod` is the released program.
+const token = await deployContract(share, registrar.address);
+await run("synod", ["contract", "protect", token.target, "--preset", "erc20", "--reader", registrar.address]);
 await confirmed(token.transfer(holder.address, 9));
 const env = { GATEWAY: gateway, MNEMONIC: mnemonic, TOKEN: token.target };
 
