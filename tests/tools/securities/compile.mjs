@@ -1,5 +1,5 @@
 // Writes contracts.json: {Name: {functions, bytecode}}, where `functions` lists signatures.
-// It compiles the SOURCES with the pinned solc. T-REX, ONCHAINID, Safe, WETH9 and ERC-4337's contracts keep the bytecode that their makers publish.
+// It compiles the SOURCES with the pinned solc. T-REX, ONCHAINID, Safe, Uniswap, WETH9 and ERC-4337's contracts keep the bytecode that their makers publish.
 import { readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import solc from "solc";
@@ -16,6 +16,8 @@ const RENAMED = {
   EntryPoint8: "entry-point-8/artifacts/EntryPoint.json",
   EntryPointSimulations7: "entry-point-7/artifacts/EntryPointSimulations.json",
   SimpleAccountFactory7: "entry-point-7/artifacts/SimpleAccountFactory.json",
+  UniswapV2Factory: "@uniswap/v2-core/build/UniswapV2Factory.json",
+  VestingWallet: "@openzeppelin/contracts/build/contracts/VestingWallet.json",
   WETH9: "canonical-weth/build/contracts/WETH9.json",
 };
 

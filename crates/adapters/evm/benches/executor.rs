@@ -82,9 +82,8 @@ fn funded_network(is_protected: bool) -> (Network, Address) {
     let token = issuer.create(0);
     let creation = eip1559(0, TxKind::Create, 0, hex::decode(TOKEN.trim()).unwrap().into());
     network.execute(vec![unsigned_call("main", issuer, creation)]);
-    if is_protected {
-        network.result("access_setRules", json!([token, {"preset": "erc20", "readers": [issuer]}]));
-    }
+    let rules = if is_protected { json!({"preset": "erc20", "readers": [issuer]}) } else { json!("none") };
+    network.result("access_setRules", json!([token, rules]));
     for first in (0..ACCOUNTS).step_by(BLOCK_SIZE as usize) {
         let calls = (first..first + BLOCK_SIZE)
             .map(|number| transfer_call(token, (issuer, number + 1), account(number), 1_000));

@@ -205,6 +205,8 @@ features! {
         RotationAfterOperator,
         /// Nodes serve the constitution with the setting `hybrid_keys`, and with their encryption keys.
         WholeConstitution,
+        /// Revision 5 of the adapter `evm`.
+        EvmRevision5,
         /// The leaf of a gateway signs no statement of governance.
         GatewayLeaves,
     }

@@ -82,7 +82,8 @@ pub fn settings(name: &str, protocol: u32, operators: &[ActorId]) -> String {
             let revision = match protocol {
                 ..PROTOCOL_6 => 2,
                 PROTOCOL_6 => 3,
-                _ => synod_evm::REVISION,
+                _ if Feature::EvmRevision5.is_in(protocol) => synod_evm::REVISION,
+                _ => 4,
             };
             json!({"policy": "confidential", "revision": revision, "instances": [instance]})
         }

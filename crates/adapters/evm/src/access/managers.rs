@@ -6,18 +6,23 @@
 //!
 //! Revision 4 changes two cases. The submitter manages a contract from a public deployer, if the sender has a [claim](Claim) to it. And a
 //! bundler of ERC-4337 manages nothing that the operations of its users create, not even with its own factory.
+//!
+//! From revision 5 on, each contract of a confidential instance gets a [first table](super::first_table), so its manager has power at once.
+//! No organisation then manages a wallet, or a contract that another one could have created at the same address.
 
 use std::collections::BTreeSet;
 
 use alloy_primitives::Address;
 use revm::context::result::ResultAndState;
-use revm::state::{AccountInfo, Bytecode};
+use revm::state::{AccountInfo, Bytecode, EvmState};
 use synod_types::codec::field::{Array, Text};
 use synod_types::{ActorId, encode_variants};
 
-use super::sole_party;
-use crate::access_rules::entry_point::is_entry_point;
+use super::first_table::{NewContract, Role};
+use super::sole_party::{self, code_of};
+use crate::access_rules::entry_point::{has_account_code, is_entry_point};
 use crate::access_rules::gate::{Claim, Creation, Effects, Gate};
+use crate::access_rules::newcomers::Newcomers;
 use crate::access_rules::records::{ChangeRefused, Editor, Management, Records};
 use crate::access_rules::revision::Revision;
 use crate::access_rules::table::Principal;
@@ -75,7 +80,7 @@ impl ManagerCall {
             Self::SetRules(_, rules) => {
                 management.check_unpinned()?;
                 editor.meter.spend(COMPILATION_GAS + COMPILATION_BYTE_GAS * rules.len() as u64);
-                editor.set_table(contract, registry::compile(rules, options.revision)?.as_ref());
+                registry::set_rules(editor, contract, rules, options.revision)?;
             }
             Self::SetManager(_, manager) => editor.set_manager(contract, *manager)?,
         }
@@ -88,8 +93,11 @@ pub(crate) struct AccessChanges {
     /// `None` for a transaction of the nodes.
     submitter: Option<ActorId>,
     starts_closed: bool,
+    /// Whether each new contract gets a first table. That replaces `starts_closed`.
+    closes_contracts: bool,
     revision: Revision,
     effects: Effects,
+    newcomers: Newcomers,
 }
 
 impl AccessChanges {
@@ -98,8 +106,10 @@ impl AccessChanges {
         Self {
             submitter: gate.organisation(),
             starts_closed: gate.options.starts_closed,
+            closes_contracts: gate.closes_contracts(),
             revision: gate.options.revision,
             effects: gate.effects,
+            newcomers: gate.newcomers,
         }
     }
 
@@ -114,7 +124,7 @@ impl AccessChanges {
         Ok(())
     }
 
-    /// Records `manager` for the new contracts that get it. Only these start closed, because a closed wallet could never open itself.
+    /// Records `manager` for the new contracts that get it, and gives new contracts their tables.
     fn assign_managers(
         &self,
         editor: &mut Editor<'_, '_>,
@@ -123,51 +133,104 @@ impl AccessChanges {
     ) -> Result<(), StateError> {
         // This includes creators that leave no code, such as deployment scripts.
         let mut managed = BTreeSet::new();
+        let wallet_factories = self.wallet_factories(state);
         let outermost = result.created_address().map(|contract| (None, contract));
         let inner = self.effects.creations.iter().map(|creation| (Some(creation), creation.contract));
         let is_fourth = self.revision >= Revision::Fourth;
         for (creation, contract) in outermost.into_iter().chain(inner) {
             let Some(account) = state.get(&contract).filter(|account| account.is_created()) else { continue };
+            let new = NewContract { address: contract, account, newcomer: self.newcomers.get(contract), state };
             let records = editor.records();
             let is_inherited = match creation {
                 None => true,
-                Some(Creation { is_within_bundle: true, .. }) => false,
-                Some(Creation { claim: Claim::Address, .. }) => true,
-                Some(Creation { claim: Claim::InitCode { code, sender }, .. }) => {
-                    sole_party::is_sole_party(editor, (*sender, manager), code, account, state)?
-                }
-                Some(Creation { creator, claim: Claim::None, .. }) => {
-                    managed.contains(creator) || records.management(*creator)?.manager == manager
-                }
+                Some(creation) => self.inherits(editor, (creation, new), manager, &managed)?,
             };
             // A vote may have decided about the address in advance.
-            let is_decided = records.recorded_management(contract)?.is_some();
+            let decided = records.recorded_management(contract)?;
             let manages_itself = self.manages_itself(records, &account.info)?;
             // An EntryPoint's constructor creates a helper that makes any call for anybody. If it managed itself, a rival could freeze it.
             let creator_account =
                 creation.and_then(|creation| state.get(&creation.creator)).filter(|creator| creator.is_created());
             let is_helper = creator_account.is_some_and(|creator| self.is_entry_point(&creator.info));
             // CreateX serves everyone, like the predeployed contracts.
-            if !is_decided && (is_helper || is_fourth && contract == CREATEX) {
+            if decided.is_none() && (is_helper || is_fourth && contract == CREATEX) {
                 editor.set_management(contract, Management { manager: Principal::NONE, is_pinned: false });
                 continue;
             }
-            if !is_inherited || is_decided || manages_itself {
+            if manages_itself {
                 continue;
             }
-            managed.insert(contract);
+            let role = if self.closes_contracts && new.is_wallet() {
+                Role::Wallet
+            } else if wallet_factories.contains(&contract) {
+                Role::WalletFactory
+            } else {
+                Role::Other
+            };
+            let is_managed = is_inherited && decided.is_none() && role != Role::Wallet;
+            if is_managed {
+                managed.insert(contract);
+            }
             if account.is_selfdestructed() || account.info.is_empty_code_hash() {
                 continue;
             }
-            editor.set_management(contract, Management { manager, is_pinned: false });
-            if self.starts_closed {
-                let closed = Rules::closed(manager, self.revision)
-                    .compile_in(self.revision)
-                    .expect("an actor is a valid reader");
-                editor.set_table(contract, Some(&closed));
+            let has_rules = decided.is_some_and(|decided| decided.is_pinned) || records.own_table(contract)?.is_some();
+            if is_managed {
+                self.set_manager(editor, new, manager);
+            }
+            if self.closes_contracts && !has_rules {
+                let decided = decided.map(|decided| decided.manager).filter(|manager| manager.account().is_none());
+                new.start(editor, if is_managed { Some(manager) } else { decided }, role)?;
             }
         }
         Ok(())
+    }
+
+    /// Whether the submitter `manager` has a claim to a contract from CREATE or CREATE2. It manages the new creators in `managed`.
+    fn inherits(
+        &self,
+        editor: &Editor<'_, '_>,
+        (creation, new): (&Creation, NewContract<'_>),
+        manager: Principal,
+        managed: &BTreeSet<Address>,
+    ) -> Result<bool, StateError> {
+        let records = editor.records();
+        Ok(match creation {
+            Creation { is_within_bundle: true, .. } => false,
+            Creation { claim: Claim::Address, .. } => true,
+            Creation { claim: Claim::InitCode { code, sender }, .. } => {
+                let parties = (*sender, manager);
+                sole_party::is_sole_party(editor, parties, code, new.account, new.state)?
+                    && !(self.closes_contracts && sole_party::may_conceal_party(editor, parties, code, new.account)?)
+            }
+            Creation { creator, claim: Claim::None, is_repeatable, .. } => {
+                managed.contains(creator) || !is_repeatable && records.management(*creator)?.manager == manager
+            }
+        })
+    }
+
+    fn set_manager(&self, editor: &mut Editor<'_, '_>, new: NewContract<'_>, manager: Principal) {
+        editor.set_management(new.address, Management { manager, is_pinned: false });
+        if self.closes_contracts {
+            if new.newcomer.is_none_or(|newcomer| newcomer.is_own) {
+                editor.set_owner(new.address, manager);
+            }
+        } else if self.starts_closed {
+            let closed = Rules::closed(manager, self.revision).compile_in(self.revision);
+            editor.set_table(new.address, Some(&closed.expect("an actor is a valid reader")));
+        }
+    }
+
+    /// The contracts that have created the code of a smart account in this transaction, whose accounts are in `state`.
+    fn wallet_factories(&self, state: &EvmState) -> BTreeSet<Address> {
+        if !self.closes_contracts {
+            return BTreeSet::new();
+        }
+        let has_created_account_code = |creation: &&Creation| {
+            let created = state.get(&creation.contract).filter(|account| account.is_created());
+            created.is_some_and(|account| has_account_code(code_of(account)))
+        };
+        self.effects.creations.iter().filter(has_created_account_code).map(|creation| creation.creator).collect()
     }
 
     /// Whether a new contract has rules through its code. A manager could replace them, and read through the contract.

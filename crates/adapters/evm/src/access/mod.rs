@@ -11,6 +11,7 @@
 pub(crate) mod audit;
 pub(crate) mod contract_login;
 pub(crate) mod event_tree;
+mod first_table;
 pub(crate) mod login;
 pub(crate) mod managers;
 pub(crate) mod sessions;

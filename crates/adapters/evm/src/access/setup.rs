@@ -33,7 +33,8 @@ pub(crate) fn configure(
     let has_account_topics = instance.is_confidential() && revision.has_account_topics();
     account_topics::set_in_use(tx, &maps, has_account_topics).map_err(|_| unreadable())?;
 
-    let is_new = before.is_none() && instance.imported.is_none();
+    // Before revision 5, an instance that continues an import needs a vote for each protection.
+    let is_new = before.is_none() && (instance.imported.is_none() || revision >= Revision::Fifth);
     let situation = Situation { revision, is_confidential: instance.is_confidential(), is_new };
     let mut editor = Editor { tx, map: &maps.access, meter: &Meter::default() };
     let applied = settings.apply(&mut editor, before.unwrap_or(&AccessSettings::default()), situation);

@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::presets;
 use super::revision::Revision;
 use super::signature::{Parameter, Signature};
-use super::table::{Limit, PLACES_MAX, PRINCIPALS_MAX, Place, Principal, Readers, Rule, Subject, Table};
-use crate::formats::json_keys::distinct;
+use super::table::{
+    Limit, PLACES_MAX, PRINCIPALS_MAX, Place, Principal, Readers, Rule, Subject, Table, TableForCreated,
+};
+use crate::formats::json_keys::{distinct, not_null};
 
 /// Who may call the functions of a contract, and who may read its events. What is not listed is only for the readers.
 ///
@@ -39,6 +41,20 @@ pub struct Rules {
     /// and changes no decision of the nodes.
     #[serde(default, deserialize_with = "distinct", skip_serializing_if = "BTreeMap::is_empty")]
     pub accept: BTreeMap<String, String>,
+    /// What the contracts are that this one creates. Without it, they start like any other. It needs revision 5.
+    #[serde(default, deserialize_with = "not_null", skip_serializing_if = "Option::is_none")]
+    pub created: Option<Created>,
+}
+
+/// What a factory decides for the contracts that it creates from then on, except for wallets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase", expecting = "expected \"public\", or rules")]
+pub enum Created {
+    /// They have no rules.
+    Public,
+    /// Those that no organisation manages also admit these callers and readers. They take every transaction, whatever the rules say.
+    #[serde(untagged)]
+    Rules(Box<Rules>),
 }
 
 /// The keys of [`Rules`] under revision 3. The error for an unknown key lists them, and [its text must not change](RulesError).
@@ -90,6 +106,9 @@ pub const EVERYONE: &str = "everyone";
 
 /// In the entry of an event, admits the sender and the submitter of its transaction. With the space, no parameter can have this name.
 pub const TRANSACTION_SENDER: &str = "transaction sender";
+
+/// In place of rules, this JSON string makes a contract public, and also the contracts that it creates from then on.
+pub const PUBLIC_FACTORY: &str = "public factory";
 
 /// The longest access rules of a contract as JSON, in bytes: ten times the largest preset.
 pub const RULES_BYTES_MAX: usize = 32 << 10;
@@ -168,8 +187,13 @@ impl Rules {
     /// The table of these rules under `revision`.
     pub(crate) fn compile_in(&self, revision: Revision) -> Result<Table, RulesError> {
         let (expanded, readers, rules) = self.expand(revision)?;
+        let created = match &expanded.created {
+            None => None,
+            Some(Created::Public) => Some(TableForCreated::Public),
+            Some(Created::Rules(rules)) => Some(TableForCreated::Table(Box::new(rules.compile_in(revision)?))),
+        };
         let document = serde_json::to_string(&expanded).expect("maps with text as keys are JSON");
-        Ok(Table { document, readers, rules })
+        Ok(Table { document, readers, rules, created })
     }
 
     /// The signature and the subject of each entry that is not taken from the preset.
@@ -220,8 +244,9 @@ impl Rules {
         let principals = parse_principals(&self.readers).map_err(at("readers"))?;
         let readers = principals.iter().map(Principal::to_string).collect();
         self.accepted_subjects()?;
+        let created = self.created.as_ref().map(|created| created.expand(revision)).transpose()?;
         let mut expanded =
-            Self { preset: self.preset.clone(), readers, accept: self.accept.clone(), ..Self::default() };
+            Self { preset: self.preset.clone(), readers, accept: self.accept.clone(), created, ..Self::default() };
         let mut rules = BTreeMap::new();
         for (subject, Compiled { signature, entry, rule }) in compiled {
             match subject {
@@ -255,7 +280,22 @@ impl Rules {
 
 impl From<RulesOfRevision3> for Rules {
     fn from(RulesOfRevision3 { preset, readers, functions, events }: RulesOfRevision3) -> Self {
-        Self { preset, readers, functions, events, accept: BTreeMap::new() }
+        Self { preset, readers, functions, events, accept: BTreeMap::new(), created: None }
+    }
+}
+
+impl Created {
+    fn expand(&self, revision: Revision) -> Result<Self, RulesError> {
+        if revision < Revision::Fifth {
+            return Err(at("created")(r#"this key needs "revision": 5"#.into()));
+        }
+        match self {
+            Self::Public => Ok(Self::Public),
+            Self::Rules(rules) if rules.created.is_some() => {
+                Err(at("created")("these rules cannot have the key `created` themselves".into()))
+            }
+            Self::Rules(rules) => Ok(Self::Rules(Box::new(rules.expand(revision)?.0))),
+        }
     }
 }
 
@@ -426,6 +466,8 @@ mod tests {
             (json!({"accept": {"f": "harmless"}}), "f: expected an opening parenthesis"),
             (json!({"accept": {"f()": " "}}), "f(): `accept` needs the reason"),
             (json!([]), "a JSON object"),
+            (json!({"created": "open"}), "expected \"public\", or rules"),
+            (json!({"created": {"created": "public"}}), "created: these rules cannot have"),
             (json!({"reader": []}), "unknown field `reader`"),
             (json!({"readers": ["north"]}), "readers: \"north\" is neither an address nor"),
             (json!({"readers": ["0x12"]}), "has 40 digits"),

@@ -9,8 +9,10 @@ use synod_types::{ActorId, Digest};
 
 use super::caller::Caller;
 use super::entry_point::is_entry_point;
+use super::newcomers::Newcomers;
 use super::records::{Options, Records};
 use super::revision::Revision;
+use super::start::Start;
 use super::table::Subject;
 use crate::error::StateError;
 
@@ -38,6 +40,11 @@ pub(crate) struct Gate<'a> {
     now: u64,
     /// The number of running frames, from the outermost one on, that are [direct](Link).
     direct_depth: usize,
+    /// The number of running frames, from the outermost one on, that are the organisation's own: see `execution::own_frames`.
+    own_depth: usize,
+    /// Whether only listed callers could have made the outermost call.
+    pub(crate) is_restricted_call: bool,
+    pub(crate) newcomers: Newcomers,
     /// The depth of the running frame in which an EntryPoint handles operations. Only runs from revision 4 on note it.
     bundle_depth: Option<usize>,
     /// Whether the code with this hash is an EntryPoint, so that a run searches each code once.
@@ -75,6 +82,8 @@ pub(crate) struct Creation {
     pub(crate) claim: Claim,
     /// Whether it is part of a user's operation, which the submitter has only bundled.
     pub(crate) is_within_bundle: bool,
+    /// Whether another organisation could have asked the creator for the same address. Only runs from revision 5 on note it.
+    pub(crate) is_repeatable: bool,
 }
 
 /// What shows that a contract from a public deployer, such as the CREATE2 proxy, is that of the transaction's sender.
@@ -109,6 +118,15 @@ pub(crate) enum Refusal {
     Argument(Selector),
 }
 
+/// What a gate decides about a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Admitted,
+    Refused(Refusal),
+    /// It may run, but is refused if it turns out to be a view.
+    RefusedIfView(Refusal),
+}
+
 impl Refusal {
     /// The reason with which the call of `contract` by `caller` reverts. Contracts can store it, so it must not change.
     pub(crate) fn reason(self, caller: Address, contract: Address) -> String {
@@ -141,6 +159,10 @@ impl<'a> Gate<'a> {
             initiator,
             now,
             direct_depth: 0,
+            // The constructor of a creation transaction begins without a call.
+            own_depth: 1,
+            is_restricted_call: false,
+            newcomers: Newcomers::default(),
             bundle_depth: None,
             entry_points: RefCell::default(),
             effects: Effects::default(),
@@ -165,6 +187,11 @@ impl<'a> Gate<'a> {
     /// Whether the run must obey the tables.
     pub(crate) const fn is_enforcing(&self) -> bool {
         self.options.is_enforced && self.is_public_state()
+    }
+
+    /// Whether the run follows its own frames and its new contracts, because each contract starts with a table.
+    pub(crate) fn closes_contracts(&self) -> bool {
+        self.options.closes_contracts() && self.is_public_state()
     }
 
     /// Whether the run may create contracts.
@@ -192,6 +219,21 @@ impl<'a> Gate<'a> {
         self.bundle_depth.take_if(|bundle_depth| *bundle_depth >= depth);
     }
 
+    /// Whether the frame at `depth`, which has just [begun](Self::enter), is an own one if its contract is the organisation's.
+    pub(crate) const fn may_be_own(&self, depth: usize) -> bool {
+        self.own_depth + 1 >= depth || self.direct_depth >= depth
+    }
+
+    /// Notes whether the frame that has just begun at `depth` is an own one.
+    pub(crate) fn set_own(&mut self, depth: usize, is_own: bool) {
+        self.own_depth = if is_own { depth } else { self.own_depth.min(depth - 1) };
+    }
+
+    /// Whether the running frame at `depth` is an own one.
+    pub(crate) fn is_own(&self, depth: usize) -> bool {
+        self.closes_contracts() && depth <= self.own_depth
+    }
+
     /// Notes that the frame at `depth`, which has just [begun](Self::enter), calls `handleOps` of this code.
     pub(crate) fn note_bundle(&mut self, depth: usize, code_hash: B256, code: &[u8]) {
         if self.options.revision >= Revision::Fourth && self.is_entry_point(code_hash, code) {
@@ -206,13 +248,15 @@ impl<'a> Gate<'a> {
 
     /// The caller `account` of the running frame at `depth`, in a run whose sender is `origin`.
     ///
-    /// Only the sender's direct call has the rights of the organisation. Otherwise, a rival's token would have them while a reader calls it.
+    /// Only the sender's direct call and own frames have the rights of the organisation. Otherwise, a rival's token would have them while
+    /// a reader calls it.
     pub(crate) fn caller(&self, account: Address, origin: Address, depth: usize) -> Caller {
         let caller = Caller::new(Some(account), self.now);
         let is_direct = depth <= self.direct_depth || self.options.revision == Revision::Third;
+        let has_rights = account == origin && is_direct || self.is_own(depth);
         match self.organisation() {
             // Under the transparent policy, receipts do not record the submitter, so a trace could not repeat its rights.
-            Some(organisation) if account == origin && is_direct && self.options.is_enforced => {
+            Some(organisation) if has_rights && self.options.is_enforced => {
                 caller.of(organisation, &self.options.regulators)
             }
             _ => caller,
@@ -239,13 +283,53 @@ impl<'a> Gate<'a> {
         *self.entry_points.borrow_mut().entry(hash).or_insert_with(|| is_entry_point(code))
     }
 
-    /// Decides a frame by its `table`. The result is `None` if the call may run.
+    /// Why a frame with this `table` cannot even begin; `None` if it can.
     pub(crate) fn check(
         &self,
         caller: &mut Caller,
         table: Digest,
         frame: &Frame<'_>,
     ) -> Result<Option<Refusal>, StateError> {
+        Ok(match self.decide(caller, table, frame)? {
+            Verdict::Refused(refusal) => Some(refusal),
+            Verdict::Admitted | Verdict::RefusedIfView(_) => None,
+        })
+    }
+
+    /// Decides a frame by the `table` that the state has for its contract.
+    pub(crate) fn decide(&self, caller: &mut Caller, table: Digest, frame: &Frame<'_>) -> Result<Verdict, StateError> {
+        let Some(refusal) = self.refusal_by(caller, table, frame)? else { return Ok(Verdict::Admitted) };
+        if self.closes_contracts() && self.records.start(frame.contract)?.is_some_and(Start::hides_only_views) {
+            return self.decide_by_shared_table(caller, frame);
+        }
+        Ok(Verdict::Refused(refusal))
+    }
+
+    /// Decides a frame of a [new contract](super::newcomers), which hides its views with `table`.
+    pub(crate) fn decide_for_newcomer(
+        &self,
+        caller: &mut Caller,
+        table: Digest,
+        frame: &Frame<'_>,
+    ) -> Result<Verdict, StateError> {
+        match self.refusal_by(caller, table, frame)? {
+            Some(_) => self.decide_by_shared_table(caller, frame),
+            None => Ok(Verdict::Admitted),
+        }
+    }
+
+    /// Only the shared table refuses a call at once, and it lists no transaction. So the rules of a factory cannot freeze money.
+    fn decide_by_shared_table(&self, caller: &mut Caller, frame: &Frame<'_>) -> Result<Verdict, StateError> {
+        let table = self.records.hidden_views_table()?;
+        let Some(refusal) = self.refusal_by(caller, table, frame)? else { return Ok(Verdict::Admitted) };
+        let is_listed = match Subject::of_call(frame.input) {
+            (Some(subject), _) => self.records.listed_rule(table, subject)?.is_some(),
+            (None, _) => false,
+        };
+        Ok(if is_listed { Verdict::Refused(refusal) } else { Verdict::RefusedIfView(refusal) })
+    }
+
+    fn refusal_by(&self, caller: &mut Caller, table: Digest, frame: &Frame<'_>) -> Result<Option<Refusal>, StateError> {
         let (subject, words) = Subject::of_call(frame.input);
         let selector = subject.map_or(Selector::ZERO, Subject::selector);
         let rule = self.records.rule(table, subject)?;

@@ -46,6 +46,21 @@ pub(crate) const SAFE_CODE_HASHES: [B256; 9] = [
     b256!("180193227186ccb85316c94db1f0d156ed932b14712cfaac78901899178572dc"),
 ];
 
+/// The code hashes of the factories and the fallback handlers of the same releases.
+pub(crate) const SAFE_HELPER_CODE_HASHES: [B256; 8] = [
+    // 1.3.0
+    b256!("337d7f54be11b6ed55fef7b667ea5488db53db8320a05d1146aa4bd169a39a9b"),
+    b256!("03e69f7ce809e81687c69b19a7d7cca45b6d551ffdec73d9bb87178476de1abf"),
+    // 1.4.1
+    b256!("50c3cdc4074750a7a974204a716c999edd37482f907608d960b2b025ee0b3317"),
+    b256!("7c6007a5d711cea8dfd5d91f5940ec29c7f200fe511eb1fc1397b367af3c42f9"),
+    // 1.5.0, which also has an extensible handler and one only for tokens
+    b256!("967dae4cda22b0c9ef7f31b010bdc1ceb0af9904b0c3dc060b5302e4c18a4529"),
+    b256!("3c6a85bcf7b563daa624b884b4e9a1b9fa5371edde7be945d998071a48f28bbc"),
+    b256!("ba5bafdfba82e226b6dc8ae29bedf5026bd854ab4bee00128ca322717a5f2acf"),
+    b256!("cbc723172700efa52cc33ee26c7fc7e284edc8097f9dc307857fe525fec98cd8"),
+];
+
 /// The document of the preset `name`, as JSON. The error is the reason.
 pub(super) fn named(name: &str, revision: Revision) -> Result<&'static str, String> {
     let documents: &[&str] = match revision {

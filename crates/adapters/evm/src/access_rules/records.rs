@@ -6,7 +6,11 @@
 //! a  address                the ID of the account's table
 //! c  code hash              the ID of the table for accounts that have this code and no table
 //! e                         the ID of the table for EntryPoints (ERC-4337) that have no other table
+//! v                         the ID of the table for contracts that hide only their views, from revision 5 on
+//! s  address                Start, while the contract has its first table
+//! k  address                Offspring of a factory
 //! m  address                Management
+//! w  address                the organisation that has deployed the contract under revision 5, while it is the manager
 //! n  address, principal     until when the account has named that reader, in seconds since 1970
 //! N  principal, address     the same by the reader, from revision 4 on
 //! l  address                how often the account has ended its logins
@@ -27,7 +31,8 @@ use synod_types::codec::field::{FieldCodec as _, List, Optional};
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, encode_fields};
 
 use super::revision::Revision;
-use super::table::{Principal, Readers, Rule, Subject, Table};
+use super::start::{Offspring, Start};
+use super::table::{Principal, Readers, Rule, Subject, Table, TableForCreated};
 use crate::error::StateError;
 use crate::meter::{self, Meter};
 
@@ -53,6 +58,7 @@ pub(crate) struct Options {
     pub(crate) has_constant_gas: bool,
     pub(crate) protects_safes: bool,
     pub(crate) protects_entry_points: bool,
+    /// The setting `start_closed`, which [revision 5](Self::closes_contracts) has replaced.
     pub(crate) starts_closed: bool,
     /// The actors that may create contracts; `None` for all.
     pub(crate) deployers: Option<Vec<ActorId>>,
@@ -94,7 +100,11 @@ pub(super) enum Key {
     AccountTable(Address),
     CodeTable(B256),
     EntryPointTable,
+    HiddenViewsTable,
+    Start(Address),
+    Offspring(Address),
     Management(Address),
+    Owner(Address),
     NamedReader(Address, Principal),
     NamingAccount(Principal, Address),
     EndedLogins(Address),
@@ -102,6 +112,13 @@ pub(super) enum Key {
     Document(Digest),
     Readers(Digest),
     Rule(Digest, Subject),
+}
+
+impl Options {
+    /// Whether each new contract gets a [first table](super::start).
+    pub(crate) fn closes_contracts(&self) -> bool {
+        self.is_enforced && self.revision >= Revision::Fifth
+    }
 }
 
 impl Records<'_> {
@@ -131,6 +148,44 @@ impl Records<'_> {
     /// The table of [EntryPoints](super::entry_point), if members protect them.
     pub(crate) fn entry_point_table(self) -> Result<Option<Digest>, StateError> {
         self.get(Key::EntryPointTable)
+    }
+
+    /// The table that all contracts share which hide only their views. Each instance of revision 5 has it.
+    pub(crate) fn hidden_views_table(self) -> Result<Digest, StateError> {
+        self.get(Key::HiddenViewsTable)?.ok_or(DAMAGED)
+    }
+
+    /// How `contract` has started, if it still has its first table.
+    pub(crate) fn start(self, contract: Address) -> Result<Option<Start>, StateError> {
+        self.get(Key::Start(contract))
+    }
+
+    /// What `factory` has decided for the contracts that it creates.
+    pub(crate) fn offspring(self, factory: Address) -> Result<Option<Offspring>, StateError> {
+        self.get(Key::Offspring(factory))
+    }
+
+    /// The organisation that has deployed `contract` from one of its own frames, and has managed it ever since.
+    ///
+    /// The manager alone does not show whose code it is: a rival can hand its contract to a bank without asking.
+    pub(crate) fn owner(self, contract: Address) -> Result<Option<Principal>, StateError> {
+        self.get(Key::Owner(contract))
+    }
+
+    /// The rule for an event of `contract`, whose table is `table`. `None` if the event is only for readers.
+    pub(crate) fn event_rule(
+        self,
+        (contract, table): (Address, Digest),
+        event: Option<Subject>,
+    ) -> Result<Option<Rule>, StateError> {
+        let listed = match event {
+            Some(event) => self.listed_rule(table, event)?,
+            None => None,
+        };
+        Ok(match self.start(contract)? {
+            Some(start) => start.event_rule(listed),
+            None => listed,
+        })
     }
 
     /// The rule of `table` for `subject`. What is not listed has a rule that admits no caller.
@@ -237,11 +292,39 @@ impl Editor<'_, '_> {
     pub(crate) fn set_table(&mut self, account: Address, table: Option<&Table>) {
         let id = table.map(|table| self.store_table(table));
         self.set(Key::AccountTable(account), id.as_ref());
+        self.remove_if_present(Key::Start(account));
+        match table.and_then(|table| table.created.as_ref()) {
+            None => self.remove_if_present(Key::Offspring(account)),
+            Some(TableForCreated::Public) => self.make_offspring_public(account),
+            Some(TableForCreated::Table(table)) => {
+                let id = self.store_table(table);
+                self.set(Key::Offspring(account), Some(&Offspring::Table(id)));
+            }
+        }
+    }
+
+    /// Attaches a stored table to a new contract.
+    pub(crate) fn set_first_table(&mut self, contract: Address, table: Digest, start: Start) {
+        self.set(Key::AccountTable(contract), Some(&table));
+        self.set(Key::Start(contract), Some(&start));
+    }
+
+    /// Lets the contracts that `factory` creates start without a table.
+    pub(crate) fn make_offspring_public(&mut self, factory: Address) {
+        self.set(Key::Offspring(factory), Some(&Offspring::Public));
+    }
+
+    /// Records the [owner](Records::owner) of a new contract.
+    pub(crate) fn set_owner(&mut self, contract: Address, organisation: Principal) {
+        self.set(Key::Owner(contract), Some(&organisation));
     }
 
     /// Sets who may change the rules of `contract`.
     pub(crate) fn set_management(&mut self, contract: Address, management: Management) {
         self.set(Key::Management(contract), Some(&management));
+        if self.records().owner(contract).ok().flatten() != Some(management.manager) {
+            self.remove_if_present(Key::Owner(contract));
+        }
     }
 
     /// Hands `contract` to `manager`.
@@ -267,7 +350,7 @@ impl Editor<'_, '_> {
     }
 
     /// Stores a table unless it is there, and returns its ID.
-    pub(super) fn store_table(&mut self, table: &Table) -> Digest {
+    pub(crate) fn store_table(&mut self, table: &Table) -> Digest {
         let id = synod_crypto::sha256(&[table.document.as_bytes()]);
         if Key::Document(id).with_bytes(|key| self.tx.has(self.map, key)) {
             return id;
@@ -291,6 +374,13 @@ impl Editor<'_, '_> {
         self.set_bytes(key, record.map(Encode::to_bytes).as_deref());
     }
 
+    /// Counts no work for an absent record, so that calls of earlier revisions report the same gas as they did.
+    fn remove_if_present(&mut self, key: Key) {
+        if key.with_bytes(|key| self.tx.has(self.map, key)) {
+            self.set_bytes(key, None);
+        }
+    }
+
     /// Writes only what differs, because each write adds to the history.
     fn set_bytes(&mut self, key: Key, value: Option<&[u8]>) {
         self.meter.spend(meter::WRITE_GAS);
@@ -304,12 +394,16 @@ impl Editor<'_, '_> {
 
 impl Key {
     /// Passes the stored form to `use_bytes`. Each call frame needs some keys, so this allocates nothing.
-    fn with_bytes<T>(self, use_bytes: impl FnOnce(&[u8]) -> T) -> T {
+    pub(super) fn with_bytes<T>(self, use_bytes: impl FnOnce(&[u8]) -> T) -> T {
         let parts: [&[u8]; 4] = match &self {
             Self::Options => [b"o", &[], &[], &[]],
             Self::AccountTable(account) => [b"a", account.as_slice(), &[], &[]],
             Self::CodeTable(hash) => [b"c", hash.as_slice(), &[], &[]],
             Self::EntryPointTable => [b"e", &[], &[], &[]],
+            Self::HiddenViewsTable => [b"v", &[], &[], &[]],
+            Self::Start(contract) => [b"s", contract.as_slice(), &[], &[]],
+            Self::Offspring(factory) => [b"k", factory.as_slice(), &[], &[]],
+            Self::Owner(contract) => [b"w", contract.as_slice(), &[], &[]],
             Self::Management(contract) => [b"m", contract.as_slice(), &[], &[]],
             Self::NamedReader(account, reader) => [b"n", account.as_slice(), &reader.0, &[]],
             Self::NamingAccount(reader, account) => [b"N", &reader.0, account.as_slice(), &[]],
@@ -430,6 +524,11 @@ mod tests {
         check(&options, &["02", "01000100", "0100000000", list, "01"]);
         check(&Options { revision: Revision::Fifth, ..options }, &["03", "01000100", "0100000000", list, "01"]);
         check(&Management { manager: principal, is_pinned: true }, &[word, "01"]);
+        check(&Start::Closed, &["00"]);
+        check(&Start::HiddenViews, &["01"]);
+        check(&Start::HiddenViewsOfFactory, &["02"]);
+        check(&Offspring::Public, &["00"]);
+        check(&Offspring::Table(Digest([7; 32])), &["01", word]);
         check(&Scope { until: 9, contracts: vec![principal] }, &["0900000000000000", list]);
         check(&Readers { principals: vec![principal] }, &[list]);
         let rule = Rule {
@@ -452,6 +551,10 @@ mod tests {
             (Key::AccountTable(account), format!("a{address}")),
             (Key::CodeTable(B256::repeat_byte(b'W')), format!("c{word}")),
             (Key::EntryPointTable, "e".to_owned()),
+            (Key::HiddenViewsTable, "v".to_owned()),
+            (Key::Start(account), format!("s{address}")),
+            (Key::Offspring(account), format!("k{address}")),
+            (Key::Owner(account), format!("w{address}")),
             (Key::Management(account), format!("m{address}")),
             (Key::NamedReader(account, Principal([b'W'; 32])), format!("n{address}{word}")),
             (Key::NamingAccount(Principal([b'W'; 32]), account), format!("N{word}{address}")),

@@ -12,6 +12,7 @@ use super::document::{Rules, RulesError};
 use super::presets::SAFE_CODE_HASHES;
 use super::records::{Editor, Key, LISTED_ACTORS_MAX, Management, Options, SCOPE_CONTRACTS_MAX, Scope};
 use super::revision::Revision;
+use super::start::rules_for_hidden_views;
 use super::table::{Principal, Table};
 use crate::error::StateError;
 use crate::formats::hex;
@@ -28,7 +29,7 @@ pub(crate) struct AccessSettings {
     /// Whether ERC-4337's EntryPoints have the preset `entry_point`. Without the key, nothing changes.
     #[serde(deserialize_with = "not_null")]
     protect_entry_points: Option<bool>,
-    /// Whether a new contract is only for the organisation that manages it, until it gets rules.
+    /// Whether a new contract is only for the organisation that manages it, until it gets rules. Revision 5 needs no such key.
     start_closed: bool,
     /// The actors that may create contracts. Without the key, all may.
     deployers: Option<Vec<Actor>>,
@@ -48,7 +49,7 @@ pub(crate) struct AccessSettings {
 pub(crate) struct Situation {
     pub(crate) revision: Revision,
     pub(crate) is_confidential: bool,
-    /// Whether the instance begins without users' contracts. Otherwise, new prices or tables could break some, so they need a vote.
+    /// Whether members are creating the instance. Otherwise, new prices or tables could break its contracts unasked, so they need a vote.
     pub(crate) is_new: bool,
 }
 
@@ -166,7 +167,15 @@ impl AccessSettings {
         }
         let entry_point_table = options.protects_entry_points.then(|| store_preset("entry_point"));
         editor.set(Key::EntryPointTable, entry_point_table.as_ref());
+        if options.revision >= Revision::Fifth {
+            let table = rules_for_hidden_views().compile_in(options.revision).expect("these rules are fixed");
+            let table = editor.store_table(&table);
+            editor.set(Key::HiddenViewsTable, Some(&table));
+        }
         for (CodeHash(hash), rules) in &self.code {
+            if rules.rules.created.is_some() {
+                return Err(format!("code {hash}: the key created is only for the rules of one contract"));
+            }
             let table = rules.compile(options.revision).map_err(|error| format!("code {hash}: {error}"))?;
             wanted.insert(*hash, editor.store_table(&table));
         }

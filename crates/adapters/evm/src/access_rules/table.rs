@@ -64,6 +64,14 @@ pub(crate) struct Table {
     pub(crate) document: String,
     pub(crate) readers: Readers,
     pub(crate) rules: BTreeMap<Subject, Rule>,
+    pub(crate) created: Option<TableForCreated>,
+}
+
+/// The compiled form of [`Created`](super::Created).
+#[derive(Clone, Debug)]
+pub(crate) enum TableForCreated {
+    Public,
+    Table(Box<Table>),
 }
 
 /// The words of a call or a log.

@@ -50,7 +50,7 @@ const STIPEND: u64 = 2_300;
 pub(crate) fn surcharged_instructions<'m, D: Database>() -> [(u8, Instruction<EthInterpreter, MarkedContext<'m, D>>); 9]
 {
     [
-        (SLOAD, Instruction::new(|step| host::sload(surcharge(step, SLOT_PRICE)?))),
+        (SLOAD, Instruction::new(sload)),
         (BALANCE, Instruction::new(|step| balances::balance(surcharge(step, ACCOUNT_PRICE)?))),
         (EXTCODESIZE, Instruction::new(|step| host::extcodesize(surcharge(step, ACCOUNT_PRICE)?))),
         (EXTCODECOPY, Instruction::new(|step| host::extcodecopy(surcharge(step, ACCOUNT_PRICE)?))),
@@ -60,6 +60,11 @@ pub(crate) fn surcharged_instructions<'m, D: Database>() -> [(u8, Instruction<Et
         (DELEGATECALL, Instruction::new(call::<DELEGATECALL, _>)),
         (STATICCALL, Instruction::new(call::<STATICCALL, _>)),
     ]
+}
+
+/// SLOAD with its surcharge.
+pub(crate) fn sload<D: Database>(step: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    host::sload(surcharge(step, SLOT_PRICE)?)
 }
 
 /// One of the four instructions that call, with its surcharge.

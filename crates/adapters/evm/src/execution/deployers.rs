@@ -6,7 +6,7 @@
 //!
 //! Sources: the READMEs of Arachnid/deterministic-deployment-proxy and of pcaversaccio/createx ("Special Features").
 
-use alloy_primitives::{B256, U256, b256, keccak256};
+use alloy_primitives::{Address, B256, U256, b256, keccak256};
 use revm::context::TxEnv;
 use revm::interpreter::{CreateInputs, CreateScheme};
 
@@ -17,10 +17,15 @@ use crate::state::predeploys::{CREATE2_PROXY, CREATEX, SAFE_SINGLETON_FACTORY};
 /// The hash of the init code with which CreateX begins a CREATE3. That contract then creates any code that it is sent.
 const CREATE3_HELPER_HASH: B256 = b256!("0x21c35dbe1b344a2488cf3321d6ce542f8e9f305544ff09e4993a62319a497c1f");
 
+/// Whether `contract` is a public deployer.
+pub(super) fn is_public(contract: Address) -> bool {
+    [CREATEX, CREATE2_PROXY, SAFE_SINGLETON_FACTORY].contains(&contract)
+}
+
 /// The claim of the sender of `transaction` to the contract that the callee of that transaction is creating.
 pub(super) fn claim(transaction: &TxEnv, chain_id: u64, creation: &CreateInputs) -> Claim {
     let is_createx = creation.caller() == CREATEX;
-    if !is_createx && ![CREATE2_PROXY, SAFE_SINGLETON_FACTORY].contains(&creation.caller()) {
+    if !is_public(creation.caller()) {
         return Claim::None;
     }
     let CreateScheme::Create2 { salt } = creation.scheme() else { return Claim::Address };
@@ -51,7 +56,7 @@ fn is_guarded_salt(transaction: &TxEnv, chain_id: u64, salt: B256) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use alloy_primitives::{Address, Bytes, bytes};
+    use alloy_primitives::{Bytes, bytes};
 
     use super::*;
 

@@ -26,7 +26,7 @@ use super::buffers::Buffers;
 use super::marks::{MarkedContext, Marks, Step};
 use super::precompiles::Precompiles;
 use super::protocol::SystemCall;
-use super::{balances, constant_gas, frames, guarded, paymasters, public_calls};
+use super::{balances, constant_gas, frames, guarded, paymasters, public_calls, views};
 use crate::access_rules::records::Options;
 use crate::access_rules::revision::Revision;
 use crate::error::{RunError, StateError};
@@ -190,6 +190,7 @@ fn instructions<'m, D: Database<Error = StateError>>(fork: SpecId) -> Instructio
 
 fn caller<D: Database>(context: Step<'_, '_, D>) -> Result<(), InstructionResult> {
     context.host.chain.has_seen_sender |= context.interpreter.input.caller_address == context.host.tx.caller;
+    context.host.chain.views.note_use(context.interpreter.input.caller_address);
     system::caller(context)
 }
 
@@ -277,7 +278,9 @@ fn install_gate<D: Database<Error = StateError>, I>(evm: &mut MeteredEvm<'_, D, 
     }
     let Options { revision, has_constant_gas, protects_entry_points, .. } = gate.options;
     let constant_prices = if has_constant_gas { constant_gas::parameters(evm.ctx.cfg.spec) } else { None };
-    let call = if constant_prices.is_some() { paymasters::call::<true, _> } else { paymasters::call::<false, _> };
+    let closes_contracts = gate.closes_contracts();
+    let has_constant_prices = constant_prices.is_some();
+    let call = if has_constant_prices { paymasters::call::<true, _> } else { paymasters::call::<false, _> };
     if let Some(parameters) = constant_prices {
         evm.ctx.cfg.set_gas_params(parameters);
         install_constant_prices(&mut evm.instruction, revision);
@@ -285,6 +288,12 @@ fn install_gate<D: Database<Error = StateError>, I>(evm: &mut MeteredEvm<'_, D, 
     if protects_entry_points {
         let price = evm.instruction.gas_table()[usize::from(CALL)];
         evm.instruction.insert_instruction(CALL, Instruction::new(call), price);
+    }
+    if closes_contracts {
+        for (opcode, instruction) in views::instructions(has_constant_prices) {
+            let price = evm.instruction.gas_table()[usize::from(opcode)];
+            evm.instruction.insert_instruction(opcode, instruction, price);
+        }
     }
 }
 

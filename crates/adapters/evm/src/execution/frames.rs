@@ -14,9 +14,11 @@ use revm::interpreter::{
 use revm::state::EvmState;
 
 use super::marks::{Marks, Step};
-use super::{deployers, paymasters, registry};
+use super::{deployers, own_frames, paymasters, registry, views};
+use crate::access_rules::caller::Caller;
 use crate::access_rules::entry_point;
-use crate::access_rules::gate::{Claim, Creation, Frame, Link};
+use crate::access_rules::gate::{Claim, Creation, Frame, Link, Verdict};
+use crate::access_rules::newcomers::Newcomer;
 use crate::access_rules::revision::Revision;
 use crate::error::StateError;
 use crate::formats::abi;
@@ -35,14 +37,7 @@ pub(crate) fn intercept<'m>(
     }
     // The journal has already counted this frame.
     let depth = context.journal().depth();
-    let link = link_of(context, inputs, depth);
-    let handles_operations = entry_point::handles_operations(&inputs.input.as_bytes(context));
-    let gate = context.chain_mut().gate.as_mut().expect(HAS_GATE);
-    gate.enter(depth, link);
-    if handles_operations {
-        let (code_hash, code) = &inputs.known_bytecode;
-        gate.note_bundle(depth, *code_hash, code.original_byte_slice());
-    }
+    enter(context, inputs, depth)?;
     let gate = context.chain().gate.as_ref().expect(HAS_GATE);
     if registry::is_called(inputs) && gate.is_public_state() {
         return registry::call(context, inputs).map(Some);
@@ -61,25 +56,93 @@ pub(crate) fn intercept<'m>(
         code: inputs.known_bytecode.1.original_byte_slice(),
         input: &input,
     };
-    let Some(table) = gate.table_for(&frame)? else { return Ok(None) };
+    let recorded = gate.table_for(&frame)?;
+    let table = match recorded {
+        Some(table) => Some(table),
+        None => own_frames::table_of_newcomer(gate, context.journal().evm_state(), inputs, depth)?,
+    };
+    let Some(table) = table else { return Ok(None) };
     if context.chain().checks_left == 0 {
         let gas = Gas::new_spent_with_reservoir(inputs.gas_limit, 0);
         return Ok(Some(InterpreterResult::new(InstructionResult::OutOfGas, Bytes::new(), gas)));
     }
-    let origin = context.tx().caller();
-    let mut caller = gate.caller(inputs.caller, origin, depth);
-    let refusal = gate.check(&mut caller, table, &frame)?;
+    let mut caller = gate.caller(inputs.caller, context.tx().caller(), depth);
+    let verdict = match recorded {
+        Some(_) => gate.decide(&mut caller, table, &frame)?,
+        None => gate.decide_for_newcomer(&mut caller, table, &frame)?,
+    };
     drop(input);
+    note_verdict(context, inputs, &caller, verdict);
+    let Verdict::Refused(refusal) = verdict else { return Ok(None) };
     let marks = context.chain_mut();
-    marks.count_check(&caller);
-    marks.note_decision(&caller, inputs.caller == origin);
-    let Some(refusal) = refusal else { return Ok(None) };
     let gate = marks.gate.as_ref().expect(HAS_GATE);
     // An operation must not turn the simulation of its bundle into a preview, which checks no signature.
     if !gate.is_within_bundle() && gate.records.entry_point_table()? == Some(table) {
         marks.has_refused_preview = true;
     }
     Ok(Some(reverted(inputs, &refusal.reason(inputs.caller, inputs.target_address))))
+}
+
+/// Tells the gate and the marks that a call frame begins at `depth`.
+fn enter<'m>(
+    context: &mut impl ContextTr<Chain = Marks<'m>, Journal: JournalTr<State = EvmState>>,
+    inputs: &CallInputs,
+    depth: usize,
+) -> Result<(), StateError> {
+    let link = link_of(context, inputs, depth);
+    let handles_operations = entry_point::handles_operations(&inputs.input.as_bytes(context));
+    let is_from_outermost_constructor = depth == 2 && context.tx().kind().is_create();
+    let (code_hash, code) = &inputs.known_bytecode;
+    let Marks { gate, views, .. } = context.chain_mut();
+    let gate = gate.as_mut().expect(HAS_GATE);
+    gate.enter(depth, link);
+    if handles_operations {
+        gate.note_bundle(depth, *code_hash, code.original_byte_slice());
+    }
+    if !gate.closes_contracts() {
+        return Ok(());
+    }
+    views.end_frames_from(depth);
+    if inputs.transfers_value() {
+        views.note_change();
+    }
+    if is_from_outermost_constructor {
+        own_frames::note_outermost_constructor(gate, inputs);
+    }
+    if inputs.scheme == CallScheme::DelegateCall {
+        gate.newcomers.note_delegate(inputs.target_address, || (*code_hash, code.original_bytes()));
+    }
+    let gate = context.chain().gate.as_ref().expect(HAS_GATE);
+    let is_own = own_frames::is_own_call(gate, context.journal().evm_state(), inputs, depth)?;
+    context.chain_mut().gate.as_mut().expect(HAS_GATE).set_own(depth, is_own);
+    Ok(())
+}
+
+/// Counts the check of a call, and notes what its verdict has depended on.
+fn note_verdict<'m>(
+    context: &mut impl ContextTr<Chain = Marks<'m>>,
+    inputs: &CallInputs,
+    caller: &Caller,
+    verdict: Verdict,
+) {
+    let depth = context.journal().depth();
+    let log_count = context.journal().logs().len();
+    let is_sender = inputs.caller == context.tx().caller();
+    let marks = context.chain_mut();
+    marks.count_check(caller);
+    if let Verdict::RefusedIfView(refusal) = verdict {
+        // Unless it is a view, the call has the same result for each caller.
+        marks.note_decision(caller, false);
+        marks.views.watch(views::Call { depth, caller: inputs.caller, contract: inputs.target_address, refusal, log_count });
+        return;
+    }
+    marks.note_decision(caller, is_sender);
+    if caller.has_used_account {
+        marks.views.note_use(inputs.caller);
+    }
+    if depth == 1 {
+        marks.gate.as_mut().expect(HAS_GATE).is_restricted_call = caller.has_met_closed_rule;
+    }
 }
 
 /// A refusal uses no gas.
@@ -134,7 +197,17 @@ pub(crate) fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, 
         let claim = if is_direct { deployers::claim(&host.tx, host.cfg.chain_id, inputs) } else { Claim::None };
         let contract = inputs.created_address(creator.info.nonce);
         let is_within_bundle = gate.is_within_bundle();
-        gate.effects.creations.push(Creation { creator: inputs.caller(), contract, claim, is_within_bundle });
+        let is_repeatable = gate.closes_contracts() && own_frames::is_repeatable(gate, inputs);
+        if gate.closes_contracts() {
+            if depth == 1 && host.tx.kind.is_create() {
+                gate.newcomers.add(inputs.caller(), Newcomer::OUTERMOST);
+            }
+            own_frames::note_creation(gate, (contract, inputs), &claim, depth);
+            host.chain.views.end_frames_from(depth + 1);
+            host.chain.views.note_change();
+        }
+        let creator = inputs.caller();
+        gate.effects.creations.push(Creation { creator, contract, claim, is_within_bundle, is_repeatable });
     }
     outcome
 }

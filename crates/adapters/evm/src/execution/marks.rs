@@ -10,6 +10,7 @@ use revm::interpreter::interpreter::EthInterpreter;
 use revm::{DatabaseRef, Journal};
 use synod_types::{Seqno, redacted_debug};
 
+use super::views::Views;
 use crate::access_rules::caller::Caller;
 use crate::access_rules::gate::Gate;
 use crate::access_rules::records::RecordSource;
@@ -58,6 +59,8 @@ pub(crate) struct Marks<'m> {
     pub(crate) guarded: BTreeSet<Address>,
     /// Whether the code with this hash guards its logs, so that a run searches each code once.
     pub(crate) searched: BTreeMap<B256, bool>,
+    /// The calls that are refused if they turn out to be views.
+    pub(crate) views: Views,
     /// Set for a run in a privacy group that may call public contracts.
     pub(crate) public: Option<PublicState<'m>>,
     /// Set for a simulation.
@@ -83,6 +86,7 @@ impl<'m> Marks<'m> {
             has_refused_preview: false,
             guarded: BTreeSet::new(),
             searched: BTreeMap::new(),
+            views: Views::NONE,
             public: None,
             balance_watch: None,
             gate,

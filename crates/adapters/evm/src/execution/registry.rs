@@ -14,7 +14,7 @@ use super::marks::Marks;
 use crate::access_rules::records::{ChangeRefused, Editor, Records};
 use crate::access_rules::revision::Revision;
 use crate::access_rules::table::{Principal, Table};
-use crate::access_rules::{Rules, RulesError};
+use crate::access_rules::{PUBLIC_FACTORY, Rules, RulesError};
 use crate::error::StateError;
 use crate::formats::abi;
 use crate::state::predeploys::REGISTRY;
@@ -218,9 +218,7 @@ pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log], revision: Revisio
     const DAMAGED: StateError = StateError::Damaged("log of the registry");
     for log in logs.iter().filter(|log| log.address == REGISTRY) {
         match Change::from_log(log).ok_or(DAMAGED)? {
-            (_, Change::Rules(target, rules)) => {
-                editor.set_table(target, compile(rules, revision).map_err(|_| DAMAGED)?.as_ref());
-            }
+            (_, Change::Rules(target, rules)) => set_rules(editor, target, rules, revision).map_err(|_| DAMAGED)?,
             (_, Change::Manager(target, manager)) => editor.set_manager(target, Principal(manager.0))?,
             (account, Change::Reader(reader, until)) => {
                 editor.name_reader(account, Principal(reader.0), until, revision)
@@ -231,12 +229,30 @@ pub(crate) fn apply(editor: &mut Editor<'_, '_>, logs: &[Log], revision: Revisio
     Ok(())
 }
 
-/// The table of rules in JSON; `None` for an empty text.
+/// Attaches rules in JSON to `contract`, or makes it public.
+pub(crate) fn set_rules(
+    editor: &mut Editor<'_, '_>,
+    contract: Address,
+    rules: &str,
+    revision: Revision,
+) -> Result<(), RulesError> {
+    editor.set_table(contract, compile(rules, revision)?.as_ref());
+    if is_public_factory(rules, revision) {
+        editor.make_offspring_public(contract);
+    }
+    Ok(())
+}
+
+/// The table of rules in JSON; `None` for an empty text, and for [`PUBLIC_FACTORY`].
 pub(crate) fn compile(rules: &str, revision: Revision) -> Result<Option<Table>, RulesError> {
-    if rules.is_empty() {
+    if rules.is_empty() || is_public_factory(rules, revision) {
         return Ok(None);
     }
     Rules::from_json_in(rules, revision)?.compile_in(revision).map(Some)
+}
+
+fn is_public_factory(rules: &str, revision: Revision) -> bool {
+    revision >= Revision::Fifth && rules == format!("\"{PUBLIC_FACTORY}\"")
 }
 
 fn text(data: &[u8], index: usize) -> Option<&str> {

@@ -126,7 +126,8 @@ fn items_of(
     for topic_count in statement.topic_count_min..=TOPICS_MAX as u8 {
         for event in statement.events {
             if !is_reader {
-                let Some(rule) = records.listed_rule(table, Subject::Event(event.0, topic_count))? else {
+                let Some(rule) = records.event_rule((contract, table), Some(Subject::Event(event.0, topic_count)))?
+                else {
                     items.push(Item::Submitted { contract, topic_count, submitter: visible.viewer.actor });
                     continue;
                 };

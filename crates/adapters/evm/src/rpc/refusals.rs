@@ -11,6 +11,7 @@ use super::rule_calls::check_gas;
 use crate::access::managers::COMPILATION_BYTE_GAS;
 use crate::access_rules::gate::Refusal;
 use crate::access_rules::signature::Signature;
+use crate::access_rules::start::Start;
 use crate::access_rules::table::{Principal, Subject};
 use crate::access_rules::{Entry, Rules};
 use crate::error::StateError;
@@ -61,6 +62,14 @@ fn explanation(
     if signature == Some("receive") {
         text += ", or one with the selector zero if the call had input";
     }
+    let management = reader.store.records().management(contract)?;
+    let start = reader.store.records().start(contract)?;
+    if start.is_some() && management.manager.account().is_none() && !management.is_pinned {
+        return Ok(format!(
+            "{text}. The contract is closed, as every new one is. Its manager admits others with: synod contract protect {contract}. \
+             Or it makes the contract public with: synod contract open {contract}"
+        ));
+    }
     if is_anonymous && matches!(refusal, Refusal::Caller(_)) {
         text += ". The caller has not logged in, which it can do with synod_login";
         // The manager has chosen the callers of this function. Advice to open it would undo that.
@@ -79,9 +88,12 @@ fn explanation(
         }
     }
     let function = signature.unwrap_or("SIGNATURE");
-    let management = reader.store.records().management(contract)?;
     let remedy = if management.is_pinned || management.manager == Principal::NONE {
         "Only a vote of the members can change these rules".to_owned()
+    } else if management.manager == contract.into() && start.is_some_and(Start::hides_only_views) {
+        "No organisation manages the contract, so it takes transactions, but hides its views. Only the contract itself or a vote of the \
+         members can change that. To manage a contract at a fixed address, deploy it with the sender's address in its salt"
+            .to_owned()
     } else if management.manager == contract.into() {
         "The contract manages its own rules: log in as the contract, or let it name a reader with setReader".to_owned()
     } else if management.manager.account().is_some() {

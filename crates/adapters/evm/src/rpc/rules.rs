@@ -1,7 +1,8 @@
 //! The rules of contracts: the optional views `canReadEvent` and `canReadTx` of `contracts/ISynodAccess.sol`.
 //!
 //! A contract may also have a table of [access rules](crate::access_rules). If it has both, both must allow a read, except that
-//! `canReadEvent` does not bind the parties of a transaction, and neither binds a regulator.
+//! `canReadEvent` does not bind the parties of a transaction, and neither binds a regulator. The table with which a contract
+//! [has started](crate::access_rules::start) leaves the events to `canReadEvent`.
 //!
 //! Rules run on the latest committed state, so a revocation also covers earlier records. A rule allows a read by
 //! returning its own selector, as in ERC-1271. Every other outcome denies it. A change of code alone
@@ -132,7 +133,12 @@ fn is_log_allowed(
         return Ok(true);
     }
     let mut is_admitted = true;
-    for table in tables_of(reader, log.address, emission.seqno)? {
+    let tables = if yields_to_rule(reader, viewer, relation, log.address, emission)? {
+        Vec::new()
+    } else {
+        tables_of(reader, log.address, emission.seqno)?
+    };
+    for table in tables {
         is_admitted &= is_admitted_by_table(reader, table, &mut caller, relation, log)?;
         if !is_admitted && options.revision == Revision::Third {
             return Ok(false);
@@ -174,6 +180,24 @@ fn is_log_allowed(
         }
     }
     Ok(false)
+}
+
+/// Whether `canReadEvent` alone decides about a log, because its emitter has that rule, and only the table with which it has started.
+fn yields_to_rule(
+    reader: &Reader<'_>,
+    viewer: Viewer,
+    relation: Relation,
+    emitter: Address,
+    emission: Emission,
+) -> Result<bool, RpcError> {
+    if reader.store.records().start(emitter)?.is_none() {
+        return Ok(false);
+    }
+    // The parties of a transaction read its receipt without a call of any contract.
+    if emission.is_guarded || matches!(relation, Relation::Own { .. }) {
+        return Ok(emission.is_guarded);
+    }
+    Ok(!public_events::is_public(reader, viewer, emitter, emission.seqno)?)
 }
 
 /// The tables that must all admit the reader of a log: the emitter's own one, or else those of its present code and of the code that it ran.
@@ -225,7 +249,7 @@ fn is_admitted_by_table(
         reader.spend_gas(TABLE_GAS);
     }
     let records = reader.store.records();
-    let rule = records.rule(table, Subject::of_log(log.topics()))?;
+    let rule = records.event_rule((log.address, table), Subject::of_log(log.topics()))?.unwrap_or_default();
     let words = Words { topics: log.topics(), data: &log.data.data };
     let is_admitted = |caller: &mut Caller| caller.is_admitted(records, (log.address, table), &rule, words);
     Ok(match relation {

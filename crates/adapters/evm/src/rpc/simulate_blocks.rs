@@ -298,7 +298,7 @@ impl Simulator<'_> {
         self.current.tx = object.clone().tx_env(reader.instance, sender, gas_max, reader.store.meter)?;
         let envelope = object.unsigned(reader.instance, &self.current.tx, nonce, fork)?;
         let (ResultAndState { result, state }, logs) = self.run()?;
-        self.current.scratch.commit(state);
+        self.current.commit(&result, state);
         if next == u64::MAX {
             // Without validation, geth lets a nonce wrap around.
             self.current.scratch.change(sender)?.info.nonce = 0;

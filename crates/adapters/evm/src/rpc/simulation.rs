@@ -8,6 +8,7 @@ use alloy_primitives::{Address, Bytes, Log, TxKind};
 use revm::context::result::{ExecutionResult, InvalidTransaction, ResultAndState};
 use revm::context::{BlockEnv, CfgEnv, TxEnv};
 use revm::database::WrapDatabaseRef;
+use revm::state::EvmState;
 use revm::{DatabaseRef as _, Inspector};
 use synod_kv::State;
 
@@ -20,6 +21,7 @@ use super::scratch::Scratch;
 use super::viewer::Viewer;
 use super::visible::Visible;
 use crate::access_rules::gate::{Gate, Initiator};
+use crate::access_rules::newcomers::{Newcomer, Newcomers};
 use crate::access_rules::proposed::Proposed;
 use crate::error::{RunError, StateError};
 use crate::execution::evm::{self, KECCAK_BLOCK_WORK, PERMUTATIONS_MAX, Purpose};
@@ -54,6 +56,10 @@ pub(super) struct Simulation<'a> {
     unproven: Option<Address>,
     /// Whether a run has met the closed preview of an EntryPoint.
     pub(super) has_refused_preview: Cell<bool>,
+    /// The contracts that the [committed](Self::commit) calls have created.
+    earlier_newcomers: Newcomers,
+    /// The same with those of the latest run.
+    latest_newcomers: Cell<Newcomers>,
     /// Set within a privacy group that may call public contracts.
     public: Option<PublicContracts<'a>>,
     /// `None` within a privacy group, whose state has no access rules.
@@ -183,6 +189,8 @@ impl<'a> Simulation<'a> {
             tx,
             unproven,
             has_refused_preview: Cell::new(false),
+            earlier_newcomers: Newcomers::default(),
+            latest_newcomers: Cell::default(),
             public,
             gate_source: GateSource::of(reader),
             proposed: None,
@@ -217,6 +225,8 @@ impl<'a> Simulation<'a> {
             tx: TxEnv::default(),
             unproven: None,
             has_refused_preview: Cell::new(false),
+            earlier_newcomers: Newcomers::default(),
+            latest_newcomers: Cell::default(),
             public: None,
             gate_source: GateSource::of(reader),
             proposed: None,
@@ -254,7 +264,24 @@ impl<'a> Simulation<'a> {
         if let Some(gate) = gate.as_mut().filter(|_| self.scratch.is_blind) {
             gate.options.is_enforced = false;
         }
+        if let Some(gate) = gate.as_mut().filter(|gate| gate.closes_contracts()) {
+            gate.newcomers = self.earlier_newcomers.clone();
+        }
         Ok(gate)
+    }
+
+    /// Keeps the changes of the latest run for the next one.
+    pub(super) fn commit(&mut self, result: &ExecutionResult, state: EvmState) {
+        let mut newcomers = self.latest_newcomers.take();
+        if let Some(contract) = result.created_address() {
+            newcomers.add(contract, Newcomer::OUTERMOST);
+        }
+        let is_created = |contract| state.get(&contract).is_some_and(|account| account.is_created());
+        // An auditor's run does not report them, and nothing is hidden from it.
+        if self.reader.viewer().is_ok_and(|viewer| !viewer.sees_all) {
+            self.earlier_newcomers = newcomers.for_next_call(is_created);
+        }
+        self.scratch.commit(state);
     }
 
     /// Runs the call as `eth_call` does. An inspector may direct its frames, but must show nothing of them to the viewer.
@@ -359,6 +386,7 @@ impl<'a> Simulation<'a> {
         let unreported_gas = if matches!(outcome, Err(RunError::Database(_))) { gas_limit } else { 0 };
         self.reader.spend_gas(meter.take().max(TRANSFER_GAS) + unreported_gas);
         self.has_refused_preview.set(marks.has_refused_preview);
+        self.latest_newcomers.set(marks.gate.map(|gate| gate.newcomers).unwrap_or_default());
         if let Some(from) = self.unproven
             && (marks.has_seen_sender || !self.tx.value.is_zero())
         {

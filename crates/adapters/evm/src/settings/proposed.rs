@@ -81,8 +81,9 @@ impl NormalizedSettings {
 
 /// The settings that the first release lacks: the key, its default in new settings, and the feature that it needs.
 /// The latest default of a key comes first.
-const LATER_SETTINGS: [(&str, &str, Feature); 4] = [
+const LATER_SETTINGS: [(&str, &str, Feature); 5] = [
     ("cap_gas", "true", Feature::EvmGasCap),
+    ("revision", "5", Feature::EvmRevision5),
     ("revision", "4", Feature::EvmRevision4),
     ("revision", "3", Feature::EvmRevision3),
     ("revision", "2", Feature::EvmRevision2),
@@ -94,6 +95,7 @@ const LATER_SETTINGS: [(&str, &str, Feature); 4] = [
 pub(crate) fn protocol_needed(settings: &[u8]) -> u32 {
     if has_key(settings, "revision") == Some(true) {
         return match named_revision(settings) {
+            Some(5) => Feature::EvmRevision5.protocol(),
             Some(4) => Feature::EvmRevision4.protocol(),
             Some(3) => Feature::EvmRevision3.protocol(),
             _ => Feature::EvmRevision2.protocol(),

@@ -68,6 +68,18 @@ fn the_next_block_follows_the_imported_ones() {
 }
 
 #[test]
+fn a_continued_chain_is_protected_like_a_new_one() {
+    for (revision, is_protected) in [(4, false), (5, true)] {
+        let mut network = importing(revision);
+        let head = import(&mut network, 9, |parent| parent);
+        let mut settings = revised(&head, revision);
+        settings["policy"] = "confidential".into();
+        network.configure(&settings).unwrap();
+        assert_eq!(network.result("access_getRules", json!([Address::ZERO]))["constantGas"], is_protected);
+    }
+}
+
+#[test]
 fn another_state_or_history_is_refused() {
     let rows = [(1_000, true, "first state does not have the root"), (9, false, "block 1 does not follow block 0")];
     for (balance, is_linked, reason) in rows {

@@ -142,8 +142,8 @@ fn new_settings_get_the_latest_revision_of_their_protocol() {
         assert!(text.matches("revision").count() <= 1, "{text}");
         serde_json::from_str::<Value>(&text).unwrap()["revision"].as_u64()
     };
-    let defaults = [4, 5, 6, 7].map(|protocol| revision(r#"{"instances": []}"#, protocol));
-    assert_eq!(defaults, [None, Some(2), Some(3), Some(4)]);
+    let defaults = [4, 5, 6, 7, 8].map(|protocol| revision(r#"{"instances": []}"#, protocol));
+    assert_eq!(defaults, [None, Some(2), Some(3), Some(4), Some(5)]);
     assert_eq!(revision(r#"{"instances": [], "revision": 2}"#, 6), Some(2));
 }
 
@@ -156,6 +156,7 @@ fn each_revision_needs_its_protocol() {
         (r#""revision": 2, "cap_gas": true"#, 5),
         (r#""revision": 3"#, 6),
         (r#""revision": 4"#, 7),
+        (r#""revision": 5"#, 8),
         (r#""cap_gas": true, "revision":3"#, 6),
         (r#""revisio\u006e": 3"#, 6),
     ] {

@@ -18,6 +18,7 @@ mod managers;
 mod methods;
 mod multicall;
 mod named_readers;
+mod new_contracts;
 mod overrides;
 mod record_dates;
 mod refusals;

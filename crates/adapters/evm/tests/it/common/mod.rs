@@ -16,11 +16,11 @@ use synod_kv::State;
 use synod_types::{ActorId, AdapterId, Seqno, Time, View};
 use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{
-    ActorFacts, ActorKind, Apply, BlockEnv, Call, Configure, DecidedSettings, Execute, Executed, Method, Plan, Reply,
+    ActorFacts, ActorKind, AdapterKit, Apply, BlockEnv, Call, Configure, DecidedSettings, Execute, Executed, Method, Plan, Reply,
     Request, SpeculationContext, Speculations, Then, ToWorker, Worker, WorkerSnapshot,
 };
 
-/// The adapter under test is the only one.
+/// The adapter under test is the first one.
 pub const EVM: AdapterId = AdapterId(0);
 
 /// One worker and what its manager would keep.
@@ -118,9 +118,13 @@ impl Network {
 
     /// A network whose genesis has exactly this text as its settings.
     pub fn from_text(settings: &[u8]) -> Self {
-        let kits = [synod_evm::kit()];
-        let genesis = Worker::genesis(&kits, &[(EVM, settings)]).unwrap();
-        let mut worker = Worker::new(&kits);
+        Self::of_adapters(&[synod_evm::kit()], &[(EVM, settings)])
+    }
+
+    /// A network with several adapters, of which Ethereum is the first. The other methods address only that one.
+    pub fn of_adapters(kits: &[AdapterKit], settings: &[(AdapterId, &[u8])]) -> Self {
+        let genesis = Worker::genesis(kits, settings).unwrap();
+        let mut worker = Worker::new(kits);
         worker.handle(ToWorker::Apply(Apply::one(Seqno(1), &genesis)));
         worker.handle(ToWorker::Commit { upto: Seqno(1) });
         let actor = ActorFacts { id: ActorId([7; 32]), kind: ActorKind::Participant };

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use alloy_consensus::TxEip1559;
-use alloy_primitives::{Address, B256, Bytes, TxKind, eip191_hash_message, hex};
+use alloy_primitives::{Address, B256, Bytes, TxKind, eip191_hash_message, hex, keccak256};
 use serde_json::{Value, json};
 use synod_evm::LOGIN_STATEMENT;
-use synod_types::{ActorId, Seqno};
+use synod_types::protocol::LATEST;
+use synod_types::{ActorId, AdapterId, Seqno, View};
 use synod_worker::feed::{Page, Subscriber};
-use synod_worker::{ActorFacts, ActorKind, Executed, Method, Plan};
+use synod_worker::{ActorFacts, ActorKind, BlockEnv, Call, Execute, Executed, Method, Plan, Request, ToWorker};
 
 use super::abi::{Argument, Message, artifact, encode};
 use crate::common::wallet::{CHAIN_ID, Wallet, eip1559};
@@ -52,6 +53,10 @@ pub struct Chain {
     /// All that the worker has executed, in order.
     pub blocks: Vec<Block>,
 }
+
+/// The further adapters of [`Chain::with_defaults`].
+pub const LOG: AdapterId = AdapterId(1);
+pub const PAYLOADS: AdapterId = AdapterId(2);
 
 /// Enough to deploy the largest contract.
 const TRANSACTION_GAS: u64 = 8_000_000;
@@ -102,11 +107,14 @@ impl Chain {
         let reader = self.network.worker.reader();
         let snapshot = reader.latest();
         let subscriber = Subscriber { actor: party.actor(), now: self.network.time, only: Vec::new() };
+        let frontends: Vec<_> = [EVM, LOG, PAYLOADS].into_iter().filter_map(|adapter| reader.frontend(adapter)).collect();
         let mut pages = Vec::new();
         let mut first = Seqno(1);
         while first <= snapshot.seqno {
             let mut page = Page::new(first..=snapshot.seqno, count_max);
-            reader.frontend(EVM).unwrap().changes(&snapshot.state, &subscriber, &mut page).unwrap();
+            for frontend in &frontends {
+                frontend.changes(&snapshot.state, &subscriber, &mut page).unwrap();
+            }
             pages.push(json!({"last": page.range().end().0, "changes": Vec::from_iter(page.changes())}));
             first = page.range().end().next();
         }
@@ -116,6 +124,39 @@ impl Chain {
     /// A network with other settings of the adapter.
     pub fn with(settings: &Value) -> Self {
         Self { network: Network::new(settings), ..Self::new() }
+    }
+
+    /// A network with messages and payloads. Its settings have only the required keys, and what a founding adds to them.
+    pub fn with_defaults() -> Self {
+        let required = json!({"instances": [{"name": "main", "chain_id": CHAIN_ID}]}).to_string();
+        let mut evm = synod_evm::normalize_settings(b"", required.as_bytes()).unwrap();
+        evm.add_defaults(LATEST);
+        let log = synod_log::with_defaults(b"", LATEST).unwrap();
+        let payloads = synod_payloads::with_defaults(br#"{"quota_mib": 1}"#, LATEST).unwrap();
+        let settings = [(EVM, &evm.settings[..]), (LOG, log.as_bytes()), (PAYLOADS, payloads.as_bytes())];
+        let kits = [synod_evm::kit(), synod_log::kit(), synod_payloads::kit()];
+        Self { network: Network::of_adapters(&kits, &settings), ..Self::new() }
+    }
+
+    /// The status and the body of the response to a request for another adapter.
+    pub fn request(&mut self, party: Party, adapter: AdapterId, method: Method, target: &str, body: &str) -> (u16, String) {
+        let Network { worker, time, seed, .. } = &mut self.network;
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let actor = party.actor();
+        let reader = worker.reader();
+        let frontend = reader.frontend(adapter).unwrap();
+        let reply = match frontend.plan(&actor, &Request { method, path, query, body: body.as_bytes(), now: *time }) {
+            Plan::Answer(reply) => reply,
+            Plan::Read(query) => frontend.read(&reader.latest().state, &actor, &query),
+            Plan::Execute { calls, .. } => {
+                let env = BlockEnv { view: View(1), first_seqno: worker.tip().next(), time: *time, seed: *seed };
+                let calls = calls.into_iter().map(|input| Call { adapter, actor, input }).collect();
+                let mut executed = worker.handle(ToWorker::Execute(Execute::one(env, calls))).unwrap();
+                worker.handle(ToWorker::Commit { upto: worker.tip() });
+                executed.outcomes.remove(0).reply
+            }
+        };
+        (reply.status, String::from_utf8_lossy(&reply.body).into_owned())
     }
 
     pub fn wait(&mut self, seconds: u64) {
@@ -198,8 +239,11 @@ impl Chain {
         let transaction = TxEip1559 { gas_limit: TRANSACTION_GAS, ..eip1559(*nonce, to, 0, input) };
         *nonce += 1;
         self.wait(1);
-        let hash = self.result(party, "eth_sendRawTransaction", &json!([Wallet::new(party.0).signed(transaction)]));
-        let hash = serde_json::from_value(hash).unwrap();
+        let raw = Wallet::new(party.0).signed(transaction);
+        let hash = keccak256(hex::decode(&raw).unwrap());
+        // The error for a failed transaction names its hash.
+        let answer = self.rpc(party, "eth_sendRawTransaction", &json!([raw]));
+        assert!(answer.to_string().contains(&hash.to_string()), "{answer}");
         self.transactions.push(hash);
         hash
     }
@@ -215,6 +259,19 @@ impl Chain {
         let code = [&artifact(name).bytecode[..], &encode(arguments)].concat();
         let mut receipt = self.succeed(party, TxKind::Create, code.into());
         serde_json::from_value(receipt["contractAddress"].take()).unwrap()
+    }
+
+    #[track_caller]
+    pub fn deploy_public(&mut self, party: Party, name: &str, arguments: &[Argument]) -> Address {
+        let contract = self.deploy(party, name, arguments);
+        self.open(party, contract);
+        contract
+    }
+
+    /// Makes a contract public, as `synod contract open` does.
+    #[track_caller]
+    pub fn open(&mut self, manager: Party, contract: Address) {
+        self.result(manager, "access_setRules", &json!([contract, "none"]));
     }
 
     /// Expands rules as `synod contract protect` does. The answer also has the node's warnings.

@@ -5,9 +5,10 @@ use serde_json::{Value, json};
 
 use super::abi::{Argument, Message, arguments, artifact, encode};
 use super::chain::{Chain, Party};
+use super::defaults::at_fixed_address;
 use super::market::{BUYER, ISSUER, RIVAL};
 use super::twins::call_object;
-use crate::common::wallet::Wallet;
+use crate::common::wallet::{CHAIN_ID, Wallet};
 
 pub const CREATE2_PROXY: Address = address!("0x4e59b44847b379578588920cA78FbF26c0B4956C");
 
@@ -111,6 +112,12 @@ fn word_of(chain: &mut Chain, message: &Message) -> B256 {
     serde_json::from_value(chain.result(ISSUER, "eth_call", &json!([call_object(Address::ZERO, message)]))).unwrap()
 }
 
+/// From revision 5 on, no organisation manages a smart account, whoever creates it.
+fn chain_of_revision_4() -> Chain {
+    let instance = json!({"name": "main", "chain_id": CHAIN_ID, "access": {"start_closed": true}});
+    Chain::with(&json!({"policy": "confidential", "revision": 4, "instances": [instance]}))
+}
+
 fn shows_balance(answer: &Value) -> bool {
     answer.to_string().contains(&format!("{BALANCE:064x}"))
 }
@@ -150,7 +157,7 @@ fn a_paymaster_charges_only_for_a_signed_operation() {
         let access = json!({"protect_entry_points": is_protected, "constant_gas": has_constant_gas});
         let mut chain = Chain::with_access(&access);
         let customer = Customer::new(&mut chain);
-        let paymaster = chain.deploy(ISSUER, "TokenPaymaster", &[]);
+        let paymaster = chain.deploy_public(ISSUER, "TokenPaymaster", &[]);
         let approval = Message::new(customer.token, "approve(address,uint256)", &arguments![paymaster, u64::MAX]);
         let execute = "execute(address,uint256,bytes)";
         chain.send(BUYER, Message::new(customer.account, execute, &arguments![customer.token, 0, approval.input]));
@@ -253,7 +260,7 @@ fn the_simulation_of_a_bundle_is_never_a_preview() {
 /// A rival's token could make such a call while a bank's factory asks it for its name.
 #[test]
 fn an_earlier_bundle_takes_no_contract_from_its_manager() {
-    let mut chain = Chain::new();
+    let mut chain = chain_of_revision_4();
     let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
     let factory = chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![entry_point]);
     let prober = chain.deploy(ISSUER, "Prober", &[]);
@@ -293,7 +300,7 @@ fn the_stand_in_fits_each_version() {
 
 #[test]
 fn a_bundler_does_not_manage_the_wallets_from_its_factory() {
-    let mut chain = Chain::with_access(&json!({"start_closed": true}));
+    let mut chain = chain_of_revision_4();
     let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
     let factory = chain.deploy(RIVAL, "SimpleAccountFactory7", &arguments![entry_point]);
     chain.protect(
@@ -311,6 +318,42 @@ fn a_bundler_does_not_manage_the_wallets_from_its_factory() {
         chain.send(RIVAL, bundle);
     }
     assert_eq!(chain.result(RIVAL, "access_getRules", &json!([account]))["manager"], account.to_string());
+}
+
+/// The bank has not opened its factory. Or the factory has a fixed address, and no organisation could open it.
+#[test]
+fn an_account_that_is_funded_in_advance_can_pay() {
+    for (has_fixed_factory, is_bank_first) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut chain = Chain::new();
+        let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
+        let factory = if has_fixed_factory {
+            let (deployment, factory) = at_fixed_address("SimpleAccountFactory7", &arguments![entry_point]);
+            chain.send(ISSUER, deployment);
+            factory
+        } else {
+            chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![entry_point])
+        };
+        let owner_and_salt = arguments![BUYER.address(), 0];
+        let lookup = call_object(BUYER.address(), &Message::new(factory, "getAddress(address,uint256)", &owner_and_salt));
+        let account = Address::from_word(serde_json::from_value(chain.result(BUYER, "eth_call", &json!([lookup]))).unwrap());
+        let token = chain.deploy(ISSUER, "Share", &[]);
+        chain.protect(ISSUER, token, &json!({"preset": "erc20", "readers": [ISSUER.id()]}));
+        chain.send(ISSUER, Message::new(token, "mint(address,uint256)", &arguments![account, BALANCE]));
+
+        let creation = Message::new(factory, "createAccount(address,uint256)", &owner_and_salt);
+        let mut init_code = Bytes::from([&factory[..], &creation.input].concat());
+        if is_bank_first {
+            chain.send(ISSUER, creation);
+            init_code = Bytes::new();
+        }
+        let customer = Customer { entry_point, account, token };
+        let first = customer.bundle_with(&mut chain, BUYER, (0, init_code), customer.payment(30), Bytes::new());
+        chain.send(RIVAL, first);
+        customer.pay(&mut chain, 1, 2);
+        let balance = Message::new(token, "balanceOf(address)", &arguments![account]);
+        assert_eq!(word_of(&mut chain, &balance), B256::from(U256::from(BALANCE - 32)));
+        assert_eq!(chain.result(RIVAL, "access_getRules", &json!([account]))["manager"], account.to_string());
+    }
 }
 
 /// The owner of a smart account may be a passkey, so the only address that its constructor names may be a guardian.

@@ -91,8 +91,8 @@ impl Market {
             settlement: chain.deploy(ISSUER, "DVDTransferManager", &[]),
             treasury: safes.create(chain, TREASURER),
             rival_safe: safes.create(chain, RIVAL),
-            prober: chain.deploy(RIVAL, "Prober", &[]),
-            rule_prober: chain.deploy(RIVAL, "RuleProber", &[]),
+            prober: chain.deploy_public(RIVAL, "Prober", &[]),
+            rule_prober: chain.deploy_public(RIVAL, "RuleProber", &[]),
             protected: Vec::new(),
             identities: Vec::new(),
         };

@@ -5,12 +5,16 @@
 //! revert data and gas. So must the change feed. Only digests may differ, in the ledger's receipts and in proofs of events,
 //! and each of those must [depend on a secret](digests).
 //!
+//! [`defaults`] repeats the experiment on a network without any rule.
+//!
 //! The tests fail if the node does not check inner frames, if gas has Ethereum's prices, or if a sender reads all its events.
 
 pub mod abi;
 pub mod chain;
+mod defaults;
 mod digests;
 mod entry_point;
+mod exchange;
 mod history;
 mod ledger;
 pub mod market;

@@ -300,7 +300,7 @@ fn array<T: Into<Argument>>(items: [T; 2]) -> Argument {
 }
 
 /// A batch in which each call may fail.
-fn multicall(messages: [Message; 2]) -> Message {
+pub fn multicall(messages: [Message; 2]) -> Message {
     let calls = messages.map(|message| Argument::Tuple(arguments![message.to, 1, message.input].into()));
     Message::new(MULTICALL3, "aggregate3((address,bool,bytes)[])", &[array(calls)])
 }

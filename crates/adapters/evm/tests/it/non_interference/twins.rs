@@ -113,6 +113,14 @@ impl Twins {
             self.read_logs(party, market);
             self.ask(party, "eth_feeHistory", json!([1_000, "latest", [50]]));
         }
+        self.read_blocks();
+        for (contract, _) in &market.protected {
+            self.read_contract(*contract);
+        }
+    }
+
+    /// Reads all transactions and blocks.
+    pub fn read_blocks(&mut self) {
         for place in 0..self.chains[0].transactions.len() {
             self.subject = format!("transaction {place}");
             for method in ["eth_getTransactionByHash", "eth_getTransactionReceipt", "synod_getEventProof"] {
@@ -136,14 +144,16 @@ impl Twins {
                 self.ask(RIVAL, "debug_getRawReceipts", json!([tag]));
             }
         }
-        for (contract, _) in &market.protected {
-            self.subject = format!("the contract {contract}");
-            self.ask(RIVAL, "access_getRules", json!([contract]));
-            self.ask(RIVAL, "access_prepareRules", json!([contract, {"preset": "erc20"}]));
-            // OpenZeppelin's ERC-20 has its total supply in this slot.
-            self.ask(RIVAL, "eth_getStorageAt", json!([contract, "0x2", "latest"]));
-            self.ask(RIVAL, "eth_getProof", json!([contract, ["0x2"], "latest"]));
-        }
+    }
+
+    /// Reads what the node says about a contract.
+    pub fn read_contract(&mut self, contract: Address) {
+        self.subject = format!("the contract {contract}");
+        self.ask(RIVAL, "access_getRules", json!([contract]));
+        self.ask(RIVAL, "access_prepareRules", json!([contract, {"preset": "erc20"}]));
+        // OpenZeppelin's ERC-20 has its total supply in this slot.
+        self.ask(RIVAL, "eth_getStorageAt", json!([contract, "0x2", "latest"]));
+        self.ask(RIVAL, "eth_getProof", json!([contract, ["0x2"], "latest"]));
     }
 
     fn read_logs(&mut self, party: Party, market: &Market) {
@@ -186,7 +196,8 @@ impl Twins {
         left != right
     }
 
-    fn ask(&mut self, party: Party, method: &str, params: Value) -> Value {
+    /// Asserts that both networks give the same answer, and counts it.
+    pub fn ask(&mut self, party: Party, method: &str, params: Value) -> Value {
         let answer = self.compare(party, method, |_| params.clone());
         self.count(method, &answer);
         answer

@@ -44,23 +44,23 @@ fn the_admin_upgrades_a_transparent_proxy() {
     let proxy = chain.deploy(ISSUER, "AdminProxy", &arguments![first, UPGRADER.address()]);
     let (rules, admin) = (protect(&mut chain, proxy), proxy.create(1));
     assert_eq!(rules["functions"]["upgradeToAndCall(address, bytes)"], json!([admin.to_string()]));
+    // The upgrader belongs to another organisation.
+    chain.open(ISSUER, admin);
     chain.send(UPGRADER, Message::new(admin, "upgradeAndCall(address,address,bytes)", &arguments![proxy, second, ""]));
     assert_checked_and_closed(&mut chain, proxy);
 }
 
 #[test]
 fn the_owner_upgrades_a_proxy_of_uups() {
-    for starts_closed in [false, true] {
-        let mut chain = Chain::with_access(&json!({"start_closed": starts_closed}));
-        let [first, second] = [(); 2].map(|()| chain.deploy(ISSUER, "UupsShare", &arguments![UPGRADER.address()]));
-        let proxy = chain.deploy(ISSUER, "PlainProxy", &arguments![first]);
-        protect(&mut chain, proxy);
-        assert!(
-            call(&mut chain, RIVAL, &Message::new(proxy, "UPGRADE_INTERFACE_VERSION()", &[]))["result"].is_string()
-        );
-        chain.send(UPGRADER, Message::new(proxy, UPGRADE, &arguments![second, ""]));
-        assert_checked_and_closed(&mut chain, proxy);
-    }
+    let mut chain = Chain::new();
+    let [first, second] = [(); 2].map(|()| chain.deploy(ISSUER, "UupsShare", &arguments![UPGRADER.address()]));
+    let proxy = chain.deploy(ISSUER, "PlainProxy", &arguments![first]);
+    protect(&mut chain, proxy);
+    assert!(
+        call(&mut chain, RIVAL, &Message::new(proxy, "UPGRADE_INTERFACE_VERSION()", &[]))["result"].is_string()
+    );
+    chain.send(UPGRADER, Message::new(proxy, UPGRADE, &arguments![second, ""]));
+    assert_checked_and_closed(&mut chain, proxy);
 }
 
 #[test]

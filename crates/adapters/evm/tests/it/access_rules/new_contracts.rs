@@ -1,0 +1,230 @@
+//! Under revision 5, a new contract is closed until its manager opens it. One without a manager hides its views and events.
+
+use super::*;
+use crate::confidential::{allow, note};
+
+fn settings_of_revision_5(policy: &str) -> Value {
+    let mut settings = with_access(json!({}));
+    settings["revision"] = 5.into();
+    settings["policy"] = policy.into();
+    settings
+}
+
+fn closed_world() -> World {
+    World::with(&settings_of_revision_5("confidential"))
+}
+
+impl World {
+    /// A `Desk` that the organisation `number` has deployed, and has made public.
+    fn public_desk_of(&mut self, number: u8) -> Address {
+        let desk = address(number).create(self.nonces.get(&number).copied().unwrap_or_default());
+        self.transact(number, TxKind::Create, desk_code(""));
+        self.result(&org(number), "access_setRules", json!([desk, "none"]));
+        desk
+    }
+
+    /// A `Desk` that no organisation manages. The holder has a position there.
+    fn unmanaged_desk(&mut self) -> Address {
+        let desk = self.wallet();
+        self.transact(RIVAL, desk, set_position(address(HOLDER), POSITION));
+        desk
+    }
+}
+
+#[test]
+fn only_its_organisation_uses_a_new_contract() {
+    let mut world = closed_world();
+    let desk = world.desk();
+    world.transact(ADMIN, desk, offer(address(RIVAL), address(HOLDER)));
+    assert_eq!(world.call(&org(ADMIN), desk, holders_position()), Ok(POSITION));
+    let refusal = world.call(&org(RIVAL), desk, holders_position()).unwrap_err();
+    assert_contains(&refusal, &format!("synod contract protect {desk}"));
+    assert_contains(&refusal, &format!("synod contract open {desk}"));
+    assert!(!world.succeeds(RIVAL, desk, set_position(address(HOLDER), 0)));
+    assert_eq!([ADMIN, RIVAL].map(|number| world.count_logs(&org(number), desk)), [1, 0]);
+
+    world.protect(desk, &json!("none"));
+    assert_eq!(world.call(&org(RIVAL), desk, holders_position()), Ok(POSITION));
+    assert_eq!(world.count_logs(&org(RIVAL), desk), 1);
+}
+
+#[test]
+fn earlier_and_transparent_contracts_stay_public() {
+    for settings in [with_access(json!({})), settings_of_revision_5("transparent")] {
+        let mut world = World::with(&settings);
+        let contracts = [world.desk(), world.unmanaged_desk()];
+        world.network.configure(&settings_of_revision_5("confidential")).unwrap();
+        for contract in contracts {
+            assert_eq!(world.call(&org(RIVAL), contract, holders_position()), Ok(POSITION));
+        }
+        let later = world.desk();
+        assert!(!world.is_admitted(&org(RIVAL), later, holders_position()));
+    }
+}
+
+#[test]
+fn contracts_of_one_organisation_call_each_other() {
+    let mut world = closed_world();
+    let [first, second, third] = [(); 3].map(|()| world.desk());
+    let through_both = forward(Scheme::Call, second, &forward(Scheme::Static, third, &holders_position()));
+    assert_eq!(world.call(&org(ADMIN), first, through_both), Ok(POSITION));
+    world.transact(ADMIN, first, forward(Scheme::Call, second, &set_position(address(HOLDER), 5)));
+    assert_eq!(world.call(&org(ADMIN), second, holders_position()), Ok(5));
+
+    // This constructor calls the first contract without input, and fails if that call fails.
+    let constructor: Bytes = format!("5f5f5f5f5f73{first:x}5af1602057fe5b").parse().unwrap();
+    for number in [ADMIN, RIVAL] {
+        let at_fixed_address = [&B256::with_last_byte(number)[..], &constructor].concat();
+        assert_eq!(world.succeeds(number, TxKind::Create, constructor.clone()), number == ADMIN);
+        assert_eq!(world.succeeds(number, CREATE2_PROXY, at_fixed_address.into()), number == ADMIN);
+    }
+}
+
+#[test]
+fn no_rival_borrows_the_rights_of_an_own_contract() {
+    let mut world = closed_world();
+    let secret = world.desk();
+    let read = forward(Scheme::Static, secret, &holders_position());
+    let forwarder = world.public_desk_of(ADMIN);
+    assert_eq!([ADMIN, RIVAL].map(|number| world.is_admitted(&org(number), forwarder, read.clone())), [true, false]);
+
+    // The bank calls a contract of the rival, which reads directly or through the bank's forwarder.
+    let rivals = world.public_desk_of(RIVAL);
+    let read_indirectly = forward(Scheme::Call, forwarder, &read);
+    for is_handed_over in [false, true] {
+        if is_handed_over {
+            world.result(&org(RIVAL), "access_setManager", json!([rivals, actor(ADMIN)]));
+        }
+        for input in [&read, &read_indirectly] {
+            assert!(!world.is_admitted(&org(ADMIN), rivals, input.clone()));
+            assert!(!world.is_admitted(&org(ADMIN), forwarder, forward(Scheme::Call, rivals, input)));
+        }
+    }
+
+    // Nor does the rival's contract become the bank's by creating another.
+    world.transact(ADMIN, rivals, create(&desk_code("")));
+    world.protect(rivals.create(1), &json!("none"));
+    assert!(!world.is_admitted(&org(ADMIN), rivals.create(1), read));
+}
+
+#[test]
+fn an_unmanaged_contract_refuses_only_views() {
+    let mut world = closed_world();
+    let desk = world.unmanaged_desk();
+    let rivals = world.public_desk_of(RIVAL);
+    let refusal = world.call(&org(ADMIN), desk, holders_position()).unwrap_err();
+    assert_contains(&refusal, "No organisation manages the contract");
+    for scheme in [Scheme::Call, Scheme::Static] {
+        assert!(!world.is_admitted(&org(RIVAL), rivals, forward(scheme, desk, &holders_position())), "{scheme:?}");
+        assert!(!world.is_admitted(&org(RIVAL), desk, forward(scheme, desk, &holders_position())), "{scheme:?}");
+    }
+    // These return data too, but the first writes, and the second uses nothing that is hidden.
+    assert!(world.succeeds(RIVAL, desk, attempt(desk, &set_position(address(HOLDER), POSITION))));
+    assert_eq!(world.call(&org(RIVAL), desk, forward(Scheme::Static, rivals, &holders_position())), Ok(0));
+
+    // It does not pass on what another contract tells only to it.
+    let token = world.protected_desk(&owner_rules());
+    assert!(!world.is_admitted(&org(RIVAL), desk, forward(Scheme::Static, token, &position_of(desk))));
+
+    // The contract itself can name a reader.
+    world.transact(HOLDER, desk, forward(Scheme::Call, REGISTRY, &set_reader(org_word(READER), u64::MAX)));
+    assert_eq!(world.call(&org(READER), desk, holders_position()), Ok(POSITION));
+}
+
+#[test]
+fn an_unmanaged_proxy_hides_its_views_in_traces_too() {
+    let mut world = closed_world();
+    let implementation = world.desk();
+    let code = hex::decode(format!(
+        "602d8060095f395ff3363d3d373d3d3d363d73{implementation:x}5af43d82803e903d91602b57fd5bf3"
+    ))
+    .unwrap();
+    world.transact(ADMIN, CREATE2_PROXY, [&B256::ZERO[..], &code].concat().into());
+    let proxy = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
+    world.transact(RIVAL, proxy, set_position(address(HOLDER), POSITION));
+    let hash = world.send(RIVAL, proxy, holders_position());
+    let receipt = world.receipt(&org(RIVAL), hash);
+    let trace = world.trace(hash);
+    assert_eq!((&receipt["status"], &receipt["gasUsed"]), (&json!("0x0"), &trace["gasUsed"]));
+    assert_contains(trace["revertReason"].as_str().unwrap(), "access rules: ");
+}
+
+#[test]
+fn an_unmanaged_event_is_for_the_accounts_in_its_topics() {
+    let mut world = closed_world();
+    let desk = world.unmanaged_desk();
+    world.transact(ADMIN, desk, offer(address(HOLDER), address(RIVAL)));
+    let [holder, rival] = [HOLDER, RIVAL].map(|number| world.log_in(number, number));
+    assert_eq!([&holder, &rival].map(|client| world.count_logs(client, desk)), [1, 0]);
+    let topics = [keccak256("Offered(address,uint256,address)"), address(HOLDER).into_word()];
+    let found = world.result(&holder, "eth_getLogs", json!([{"fromBlock": "0x0", "address": desk, "topics": topics}]));
+    assert_eq!(found.as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn can_read_event_opens_only_events() {
+    let mut world = closed_world();
+    let notes = world.notes;
+    world.transact(ADMIN, notes, note(1, B256::ZERO));
+    world.transact(ADMIN, notes, allow(U256::ZERO, org_word(READER), true));
+    assert_eq!([READER, RIVAL].map(|number| world.count_logs(&org(number), notes)), [1, 0]);
+    assert!(!world.is_admitted(&org(READER), notes, note(1, B256::ZERO)));
+}
+
+#[test]
+fn the_rules_of_a_factory_only_admit() {
+    let mut world = closed_world();
+    let created = json!({"readers": [actor(READER)], "functions": {SET_POSITION: []}});
+    let factory = world.protected_desk(&json!({"functions": {"create(bytes)": ["everyone"]}, "created": created}));
+    world.transact(RIVAL, factory, create(&desk_code("")));
+    let desk = factory.create(1);
+    world.transact(HOLDER, desk, set_position(address(HOLDER), POSITION));
+    assert_eq!([READER, ADMIN].map(|number| world.is_admitted(&org(number), desk, holders_position())), [true, false]);
+
+    world.protect(factory, &json!("public factory"));
+    world.transact(RIVAL, factory, create(&desk_code("")));
+    assert!(world.is_admitted(&org(HOLDER), factory.create(2), holders_position()));
+    assert!(!world.is_admitted(&org(HOLDER), desk, holders_position()), "earlier contracts keep their rules");
+}
+
+#[test]
+fn revision_4_knows_no_rules_for_created_contracts() {
+    let mut world = new_world();
+    let desk = world.desk();
+    for rules in [json!({"created": "public"}), json!({"created": null}), json!("public factory")] {
+        assert!(world.rpc(&org(ADMIN), "access_setRules", json!([desk, rules]))["error"].is_object(), "{rules}");
+    }
+}
+
+#[test]
+fn a_simulation_uses_its_own_new_contracts() {
+    let mut world = closed_world();
+    let secret = world.desk();
+    let admin = world.log_in(ADMIN, ADMIN);
+    let desk = address(ADMIN).create(world.nonces[&ADMIN]);
+    let calls = json!([
+        {"data": desk_code("")},
+        {"to": desk, "data": forward(Scheme::Static, secret, &holders_position())},
+        {"to": desk, "data": holders_position()},
+    ]);
+    let blocks = world.result(&admin, "eth_simulateV1", json!([{"blockStateCalls": [{"calls": calls}]}]));
+    assert!(blocks[0]["calls"].as_array().unwrap().iter().all(|call| call["status"] == "0x1"), "{blocks}");
+}
+
+#[test]
+fn a_concealed_party_costs_the_deployer_its_claim() {
+    let mut world = closed_world();
+    let (deployer, other) = (address(ADMIN).into_word(), address(HOLDER));
+    let packed = B256::right_padding_from(other.as_slice());
+    // Each returns 32 bytes of code, and takes what follows as its arguments. The second has the other party as a constant.
+    let plain = format!("60208060095f395ff3{}", "5b".repeat(32));
+    let with_constant = format!("60208060095f395ff373{other:x}{}", "5b".repeat(11));
+    for (code, arguments, is_managed) in
+        [(&plain, &[deployer][..], true), (&plain, &[deployer, packed], false), (&with_constant, &[deployer], false)]
+    {
+        let code = [hex::decode(code).unwrap(), arguments.concat()].concat();
+        world.transact(ADMIN, CREATE2_PROXY, [&B256::ZERO[..], &code].concat().into());
+        let manager = world.rules(CREATE2_PROXY.create2_from_code(B256::ZERO, code))["manager"].take();
+        assert_eq!(manager == actor(ADMIN), is_managed, "{arguments:?}");
+    }
+}
