@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use indicatif::HumanBytes;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use synod_describe::proposal::duration;
 use synod_governance::bounded::TextBlob;
 use synod_governance::defaults::{COSIGNING_ORGANISATIONS_MIN, PROPOSAL_EXPIRY_SECONDS, state_quota_bytes};
@@ -151,12 +151,46 @@ fn ethereum_revision(network: &Network, _: &[Action]) -> Vec<Finding> {
             "Ethereum's revision {} ends the faults of revision {revision} that \"Older networks\" lists. Members cannot go back.",
             synod_evm::REVISION
         ));
+        why.push(
+            "On a confidential network, each new contract is then closed until its deployer protects or opens it."
+                .into(),
+        );
+        if let Some(instances) = missing_protections(&in_force) {
+            keys.insert("instances".into(), instances);
+            why.push(
+                "The keys under `access` keep rivals from reading through wallets, and from gas. An instance may have them already. \
+                 They can break contracts with fixed gas limits, so set a key to false if you have such contracts."
+                    .into(),
+            );
+        }
     }
     if !in_force.contains_key("cap_gas") {
         keys.insert("cap_gas".into(), true.into());
         why.push("With cap_gas, nodes accept transactions that ask for more gas than they can get.".into());
     }
     change_keys(evm, keys, &why.join(" "))
+}
+
+/// The instances of `evm`, each with the protections of a new instance about which members have not decided. `None` if there is none.
+///
+/// The settings do not show which protections an instance has had from its start. So only the step to the latest revision asks this.
+fn missing_protections(settings: &Map<String, Value>) -> Option<Value> {
+    let mut wanted = vec!["protect_safes", "protect_entry_points"];
+    if settings.get("policy").is_none_or(|policy| policy == "confidential") {
+        wanted.push("constant_gas");
+    }
+    let mut instances = Vec::new();
+    for instance in settings.get("instances")?.as_array()? {
+        let missing = wanted.iter().filter(|key| instance["access"][**key].is_null());
+        let access: Map<String, Value> = missing.map(|key| ((*key).to_owned(), true.into())).collect();
+        // A list that omits an instance would remove it.
+        instances.push(if access.is_empty() {
+            json!({"name": instance["name"]})
+        } else {
+            json!({"name": instance["name"], "access": access})
+        });
+    }
+    instances.iter().any(|instance| instance.get("access").is_some()).then(|| instances.into())
 }
 
 fn log_settings(network: &Network, _: &[Action]) -> Vec<Finding> {
@@ -249,7 +283,6 @@ fn change_keys(entry: &AdapterEntry, keys: Map<String, Value>, why: &str) -> Vec
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
     use synod_governance::bounded::Name;
     use synod_governance::protocol::{PROTOCOL_5, PROTOCOL_7};
     use synod_types::NodeId;
@@ -318,6 +351,24 @@ mod tests {
         let keys = |place: usize| serde_json::from_str::<Value>(actions[place]["settings"].as_str().unwrap()).unwrap();
         assert_eq!(keys(3), json!({"revision": synod_evm::REVISION}));
         assert_eq!((&keys(4)["expiry"], &keys(4)["unique_ids"]), (&json!(true), &Value::Null));
+    }
+
+    #[test]
+    fn instances_get_the_protections_that_are_undecided() {
+        let chosen = json!({"protect_safes": false, "protect_entry_points": true});
+        let instances = json!([{"name": "old", "chain_id": 7}, {"name": "main", "access": chosen}]);
+        let proposed = |policy: &str, revision: u8| {
+            let mut network = network(1);
+            let settings = json!({"instances": instances, "policy": policy, "revision": revision});
+            add_adapter(&mut network, "evm", &settings.to_string());
+            let actions = json!(plan(&network).actions());
+            serde_json::from_str::<Value>(actions[3]["settings"].as_str().unwrap()).unwrap()["instances"].take()
+        };
+        let all = json!({"protect_safes": true, "protect_entry_points": true, "constant_gas": true});
+        let expected = json!([{"name": "old", "access": all}, {"name": "main", "access": {"constant_gas": true}}]);
+        assert_eq!(proposed("confidential", 4), expected);
+        assert_eq!(proposed("transparent", 4)[1], json!({"name": "main"}));
+        assert_eq!(proposed("confidential", synod_evm::REVISION), Value::Null);
     }
 
     #[test]
