@@ -3,7 +3,8 @@
 export type { Bytes, Content, Key } from "./bytes.js";
 export type { Certification } from "./certificate.js";
 export * as claims from "./claims.js";
-export { Client, type ClientOptions, type Message, type PayloadOptions, type WriteOptions } from "./client.js";
+export { Client } from "./client.js";
+export type { ClientOptions, Message, MessageOptions, PayloadOptions, SharedOption, WriteOptions } from "./client.js";
 export { SynodError } from "./error.js";
 export { Service } from "./receipt.js";
 export type { Schemas } from "./schemas.js";

@@ -24,8 +24,10 @@ fn worker() -> Worker {
 /// A worker whose first transaction has these settings.
 fn worker_with(settings: &[u8]) -> Worker {
     let mut worker = Worker::new(&[synod_log::kit()]);
-    let genesis = Worker::genesis(&[synod_log::kit()], &[(LOG, settings)]).unwrap().to_bytes().into();
-    worker.handle(ToWorker::Apply(Apply::from_encoded(Seqno(1), [(ActorId::default(), &genesis)]).unwrap()));
+    let genesis =
+        Worker::genesis(&[synod_log::kit()], &[(LOG, settings)]).expect("the settings are valid").to_bytes().into();
+    let apply = Apply::from_encoded(Seqno(1), [(ActorId::default(), &genesis)]).expect("a worker has encoded it");
+    worker.handle(ToWorker::Apply(apply));
     worker.handle(ToWorker::Commit { upto: Seqno(1) });
     worker
 }

@@ -115,7 +115,7 @@ impl Operator<'_> {
     fn check_commands(&self) -> Checked {
         let consortium = self.network.consortium();
         let author = identity(self.dice.pick(&consortium.actors).key);
-        self.network.run(&["log", "put", "--key", "1", "--message", "it commits", "--identity", &author])?;
+        self.network.run(&["log", "put", "--key", "0", "--message", "it commits", "--identity", &author])?;
 
         let records = self.network.knowledge.records();
         let payloads: Vec<_> = records.iter().filter_map(|record| Some((record.stored_payload()?, record))).collect();
