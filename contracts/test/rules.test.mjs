@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import { test } from "node:test";
 import {
   REGISTRY_ABI, REGISTRY_ADDRESS, encodeEndLogins, encodeSetManager, encodeSetReader, encodeSetRules, getRules, handOver,
-  loginContract, loginSafe, nameReader, prepareRules, protect, renounce, unprotect,
+  loginContract, loginSafe, nameReader, open, prepareRules, protect, renounce, unprotect,
 } from "@synod/contracts";
 import { Contract, ContractFactory, Interface, ZeroAddress, ZeroHash, concat, toBeHex } from "ethers";
 import { createPublicClient, createWalletClient, http } from "viem";
@@ -202,3 +202,13 @@ async function newSafe() {
   };
   return { address: safe.target, execute };
 }
+
+test("a factory is opened only with a choice for its contracts", async () => {
+  // For any input, the deployed code creates an empty contract.
+  const { contractAddress } = await confirmed(alice.wallet.sendTransaction({ data: "0x60048060095f395ff35f5f5ff0" }));
+  await assert.rejects(open(alice.gateway, contractAddress), /can create other contracts/);
+  await assert.rejects(open(alice.gateway, contractAddress, { created: "open" }), TypeError);
+  await open(alice.gateway, contractAddress, { created: "public" });
+  const { rules, createsPublicContracts } = await getRules(alice.gateway, contractAddress);
+  assert.deepEqual([rules, createsPublicContracts], [null, true]);
+});

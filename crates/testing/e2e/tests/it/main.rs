@@ -50,6 +50,7 @@ mod moved_files;
 mod old_chains;
 mod older_records;
 mod onboarding;
+mod open_contract;
 mod pasted_keys;
 mod pause;
 mod payloads;
