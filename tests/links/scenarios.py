@@ -197,7 +197,7 @@ def stop_in_doubt(stage: Stage) -> None:
     network.hosts.drop(network.nodes, [node], "ip length > 1400")
     threading.Timer(7, network.stop, [node]).start()
     with inside(OFFICE):
-        stage.workload.write(f"command-{node}", Command(network, node), large_share=1)
+        stage.workload.write(f"command-{node}", node, Command(network, node), large_share=1)
     network.start(node)
     stage.workload.is_active.set()
 

@@ -14,10 +14,17 @@ from history import Operation
 from hosts import inside
 from network import APPLICATION, OFFICE, PADDING, Network
 
-REGISTERS = (1, 2, 3)
+#: The organisation whose identity the direct clients have.
+_DIRECT_AUTHOR = "n1"
 #: The bounds of each client's loop.
 _STEPS_MAX = 5_000
 _SECONDS_MAX = 900
+
+
+def _registers(author: str) -> range:
+    """Each author has its own messages. Their keys differ too, so that the history needs no authors."""
+    first = 10 * int(author.removeprefix("n"))
+    return range(first, first + 3)
 
 
 class Workload:
@@ -32,19 +39,21 @@ class Workload:
         self._is_over = threading.Event()
         self._threads: list[threading.Thread] = []
         self._numbers = itertools.count(100)
+        self._organisations = organisations
         self._gateways = [network.start_gateway(organisation) for organisation in organisations]
         self._began = time.monotonic()
         # The direct clients cannot sign.
         can_write = network.mode != "signed"
         for node in network.nodes:
-            self._add(f"direct-{node}", OFFICE, partial(Direct, network, node, is_stale=is_stale), 0.3, can_write)
-        self._add("retrying", OFFICE, partial(Retrying, network, organisations[0]), 0.1, can_write)
+            direct = partial(Direct, network, node, is_stale=is_stale)
+            self._add(f"direct-{node}", _DIRECT_AUTHOR, OFFICE, direct, 0.3, can_write)
+        self._add("retrying", _DIRECT_AUTHOR, OFFICE, partial(Retrying, network, organisations[0]), 0.1, can_write)
         for organisation, gateway in zip(organisations, self._gateways, strict=True):
-            self._add(f"command-{organisation}", OFFICE, partial(Command, network, organisation), 0.7)
-            self._add(f"gateway-{organisation}", OFFICE, partial(Gateway, *gateway), 0.3)
+            self._add(f"command-{organisation}", organisation, OFFICE, partial(Command, network, organisation), 0.7)
+            self._add(f"gateway-{organisation}", organisation, OFFICE, partial(Gateway, *gateway), 0.3)
         if importlib.util.find_spec("synod"):
             package = Package(*self._gateways[-1])
-            self._add(f"python-{organisations[-1]}", APPLICATION, lambda: package, 0.3)
+            self._add(f"python-{organisations[-1]}", organisations[-1], APPLICATION, lambda: package, 0.3)
         if token:
             with inside(OFFICE):
                 self.bank = Bank(Gateway(*self._gateways[0]), token, len(self._gateways))
@@ -62,17 +71,22 @@ class Workload:
             thread.join()
 
     def read_finally(self, network: Network) -> list[str]:
-        """Reads each register at each node. Returns the violations of the bank."""
+        """Reads each register, and those of the direct clients at each node. Returns the violations of the bank."""
         with inside(OFFICE):
-            for node, key in itertools.product(network.nodes, REGISTERS):
-                self._read(f"final-{node}", Direct(network, node), key)
+            for node, key in itertools.product(network.nodes, _registers(_DIRECT_AUTHOR)):
+                self._read(f"final-{node}", _DIRECT_AUTHOR, Direct(network, node), key)
+            for author in self._organisations:
+                for key in _registers(author):
+                    self._read(f"final-command-{author}", author, Command(network, author), key)
             return list(self.bank.check(Gateway(*self._gateways[0]))) if self.bank else []
 
-    def _add(self, name: str, host: str, client: Callable[[], Client], pause: float, can_write: bool = True) -> None:
+    def _add(
+        self, name: str, author: str, host: str, client: Callable[[], Client], pause: float, can_write: bool = True
+    ) -> None:
         if can_write:
             self.writers.append(name)
-            self._loop(host, partial(self.write, name, client()), pause)
-        self._loop(host, partial(self._read, name, client()), max(pause, 0.3))
+            self._loop(host, partial(self.write, name, author, client()), pause)
+        self._loop(host, partial(self._read, name, author, client()), max(pause, 0.3))
 
     def _loop(self, host: str, step: Callable[[], None], pause: float) -> None:
         def repeat() -> None:
@@ -86,18 +100,18 @@ class Workload:
         self._threads.append(threading.Thread(target=repeat, daemon=True))
         self._threads[-1].start()
 
-    def write(self, name: str, client: Client, large_share: float = 0.1) -> None:
+    def write(self, name: str, author: str, client: Client, large_share: float = 0.1) -> None:
         """Writes once. A large message needs several packets."""
         number = next(self._numbers)
-        key, value = random.choice(REGISTERS) if random.random() < 0.5 else number, f"{name}:{number}"
+        key, value = random.choice(_registers(author)) if random.random() < 0.5 else number, f"{name}:{number}"
         operation = Operation(name, "write", key, value, self.now())
         self.history.append(operation)
         result = client.write(key, value.ljust(3000 if random.random() < large_share else 0, PADDING))
         operation.end, operation.txid, operation.error = self.now(), result.text, result.error
         operation.outcome = result.outcome
 
-    def _read(self, name: str, client: Client, key: int | None = None) -> None:
-        operation = Operation(name, "read", key or random.choice(REGISTERS), None, self.now())
+    def _read(self, name: str, author: str, client: Client, key: int | None = None) -> None:
+        operation = Operation(name, "read", key or random.choice(_registers(author)), None, self.now())
         self.history.append(operation)
         result = client.read(operation.key)
         operation.end, operation.error = self.now(), result.error
