@@ -401,3 +401,83 @@ contract Snoop {
         for (uint256 round = 0; round < balance; ++round) {}
     }
 }
+
+/// Tells each insurer which of its claims another one has too. An insurer can upload a guess in a simulation.
+contract Claims {
+    mapping(address insurer => uint256[]) private _books;
+    mapping(uint256 claim => uint256) private _counts;
+
+    error Refused();
+
+    function upload(uint256 offset, uint256[] calldata claims) external {
+        if (offset != _books[msg.sender].length) revert Refused();
+        _willChange();
+        for (uint256 index = 0; index < claims.length; ++index) {
+            _books[msg.sender].push(claims[index]);
+            ++_counts[claims[index]];
+        }
+    }
+
+    function duplicates(uint256 start, uint256 count) external view returns (uint256 found) {
+        _willRead();
+        for (uint256 row = start; row < start + count; ++row) {
+            if (_counts[_books[msg.sender][row]] > 1) ++found;
+        }
+    }
+
+    // solhint-disable-next-line no-empty-blocks
+    function _willChange() internal virtual {}
+
+    // solhint-disable-next-line no-empty-blocks
+    function _willRead() internal view virtual {}
+}
+
+/// The same, but it answers only about committed claims.
+contract CommittedClaims is Claims {
+    mapping(address insurer => uint256) private _changedInBlock;
+
+    function _willChange() internal override {
+        _changedInBlock[msg.sender] = block.number;
+    }
+
+    function _willRead() internal view override {
+        if (_changedInBlock[msg.sender] == block.number) revert Refused();
+    }
+}
+
+/// Keeps its selectors in a table, as Vyper's builds for size do: those of `reservePrice()` and `wouldWin(uint256)`.
+contract Tabled {
+    bytes private constant _SELECTORS = hex"db2e1eed8addd776";
+
+    uint256 private _reservePrice = 500;
+
+    error Refused();
+
+    // solhint-disable-next-line no-complex-fallback
+    fallback(bytes calldata input) external returns (bytes memory) {
+        bytes32 table = bytes32(_SELECTORS);
+        if (bytes4(table) == msg.sig) return abi.encode(_reservePrice);
+        if (bytes4(table << 32) != msg.sig) revert Refused();
+        return abi.encode(abi.decode(input[4:], (uint256)) >= _reservePrice);
+    }
+}
+
+/// Shows a balance only after its helper has called it back.
+contract Recaller {
+    Echo public immutable ECHO = new Echo();
+    mapping(address holder => uint256) private _balances;
+
+    function isReady() external pure returns (bool) {
+        return true;
+    }
+
+    function show(address holder) external view returns (uint256) {
+        return ECHO.askCaller() ? _balances[holder] : 0;
+    }
+}
+
+contract Echo {
+    function askCaller() external view returns (bool) {
+        return Recaller(msg.sender).isReady();
+    }
+}

@@ -7,7 +7,7 @@ import solc from "solc";
 /** @typedef {{type: string, components?: Parameter[]}} Parameter */
 /** @typedef {{type: string, name: string, inputs: Parameter[]}} AbiEntry */
 
-const SOURCES = ["Contracts.sol", "Libraries.sol", "Mistakes.sol", "Upgrades.sol"];
+const SOURCES = ["Contracts.sol", "Libraries.sol", "Mistakes.sol", "Standards.sol", "Upgrades.sol"];
 
 /** The files of published artifacts whose names would be ambiguous, or whose folders have another layout. */
 const RENAMED = {

@@ -15,7 +15,7 @@ pub(crate) struct Signature {
 }
 
 /// A parameter at the top level of a signature.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Parameter {
     /// The canonical form of its type.
     pub(crate) kind: String,

@@ -1,7 +1,5 @@
 //! The methods `access_*`, with which organisations read, check and set the access rules of contracts.
 
-use std::collections::BTreeSet;
-
 use alloy_primitives::Address;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -10,15 +8,17 @@ use super::error::{Cause, RpcError};
 use super::json::Json;
 use super::params::{AddressParam, Params};
 use super::reader::Reader;
-use super::simulation::check_gas;
-use super::{advice, check, trial, upgrades};
-use crate::access::managers::{COMPILATION_BYTE_GAS, COMPILATION_GAS, ManagerCall, NO_ACCESS_RULES};
+use super::{advice, check, prepare};
+use crate::access::managers::{ManagerCall, NO_ACCESS_RULES};
 use crate::access_rules::records::Options;
 use crate::access_rules::settings::{NONE, parse_manager};
+use crate::access_rules::start::{Offspring, Start};
 use crate::access_rules::{RULES_BYTES_MAX, Rules, RulesError};
 use crate::call::Action;
 use crate::error::StateError;
 use crate::formats::jsonrpc::{CHECK_RULES, SET_MANAGER, SET_RULES};
+use crate::formats::opcodes::can_create;
+use crate::formats::proxy_slots::IMPLEMENTATION_SLOT;
 
 /// The call of a method that changes rules or a manager.
 pub(super) fn plan_call(method: &str, params: &Params<'_>) -> Result<Action, RpcError> {
@@ -43,7 +43,11 @@ pub(super) fn plan_call(method: &str, params: &Params<'_>) -> Result<Action, Rpc
 pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, json: &mut Json) -> Result<(), RpcError> {
     let result = match method {
         "access_getRules" => get_rules(reader, params.required::<AddressParam>(0)?.0)?,
-        "access_prepareRules" => prepare_rules(reader, params.required::<AddressParam>(0)?.0, params.required(1)?)?,
+        "access_prepareRules" => {
+            let AddressParam(contract) = params.required(0)?;
+            let mode = params.optional::<String>(2)?.as_deref().map(prepare::Mode::parse).transpose()?;
+            prepare::prepare(reader, &options(reader)?, contract, params.required(1)?, mode)?
+        }
         CHECK_RULES => {
             let AddressParam(contract) = params.required(0)?;
             check::check(reader, &options(reader)?, contract, &params.optional(1)?.unwrap_or_default())?
@@ -57,9 +61,12 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
 fn get_rules(reader: &Reader<'_>, contract: Address) -> Result<Value, RpcError> {
     let (options, records) = (options(reader)?, reader.store.records());
     let management = records.management(contract)?;
-    let rules = advice::rules_of(reader, contract)?;
+    let rules = advice::rules_of_table(reader, contract)?;
+    let hides_only_views = records.start(contract)?.is_some_and(Start::hides_only_views);
     let source = match (&rules, records.own_table(contract)?) {
         (None, _) => None,
+        _ if hides_only_views => Some("hidden views"),
+        (Some(rules), Some(_)) if advice::is_as_deployed(rules) => Some("deployment"),
         (Some(_), Some(_)) => Some("contract"),
         (Some(_), None) => Some("code"),
     };
@@ -73,49 +80,30 @@ fn get_rules(reader: &Reader<'_>, contract: Address) -> Result<Value, RpcError> 
         "codeHash": code_hash.map(|hash| hash.to_string()),
         "enforced": options.is_enforced,
         "constantGas": options.has_constant_gas,
+        "closesContracts": options.closes_contracts(),
+        "isFactory": options.closes_contracts() && is_factory(reader, contract)?,
+        "createsPublicContracts": records.offspring(contract)? == Some(Offspring::Public),
         "manager": manager,
         "pinned": management.is_pinned,
         "hasEventRule": code_hash.is_some() && advice::has_event_rule(reader, contract)?,
-        "warnings": advice::warnings(reader, &options, contract, rules.as_ref())?,
+        "warnings": advice::warnings(reader, &options, contract, rules.as_ref().filter(|_| !hides_only_views))?,
         "source": source,
         "rules": rules,
     }))
 }
 
-/// Expands rules for `contract`, and checks them against its code. It changes nothing.
-fn prepare_rules(reader: &Reader<'_>, contract: Address, rules: &RawValue) -> Result<Value, RpcError> {
-    let options = options(reader)?;
-    check_gas(reader)?;
-    reader.spend_gas(COMPILATION_GAS + COMPILATION_BYTE_GAS * rules.get().len() as u64);
-    let mut rules = Rules::from_json_in(rules.get(), options.revision)?;
-    // The answer lists every entry, so it has the cautious presets under each revision. But the nodes must know the preset's name.
-    Rules { preset: rules.preset.clone(), ..Rules::default() }.compile_in(options.revision)?;
-    if reader.store.running_code_hash(contract)?.is_none() {
-        return Err(RpcError::no_contract(contract));
-    }
-    let for_upgrades = upgrades::entries(reader, contract)?;
-    let missing = advice::missing_entries(reader, contract, &without(&rules, &for_upgrades)?)?;
-    trial::open_safe_functions(reader, contract, &mut rules)?;
-    let about_upgrades = upgrades::add(&mut rules, &for_upgrades, &options)?;
-    let rules = rules.expanded()?;
-    let mut warnings = advice::standard_mismatches(reader, contract, &rules)?;
-    warnings.extend(about_upgrades.map(str::to_owned));
-    warnings.extend(advice::conflicting_events(&rules)?);
-    warnings.extend(advice::warnings(reader, &options, contract, Some(&rules))?);
-    Ok(json!({"rules": rules, "missing": missing, "warnings": warnings}))
-}
-
-/// `rules` without their entries for the functions and events of `others`. A manager may repeat what an earlier answer has added.
-fn without(rules: &Rules, others: &Rules) -> Result<Rules, RulesError> {
-    let subjects: BTreeSet<_> = others.own_subjects()?.into_iter().map(|(_, subject)| subject).collect();
-    let mut rest = rules.clone();
-    for (signature, subject) in rules.own_subjects()? {
-        if subjects.contains(&subject) {
-            rest.functions.remove(signature);
-            rest.events.remove(signature);
+/// Whether the code of `contract`, or that of its implementation (ERC-1967), can create a contract.
+fn is_factory(reader: &Reader<'_>, contract: Address) -> Result<bool, RpcError> {
+    let implementation = Address::from_word(reader.store.slot(contract, IMPLEMENTATION_SLOT)?.into());
+    for account in [contract, implementation] {
+        let Some(hash) = reader.store.running_code_hash(account)? else { continue };
+        let code = reader.store.code(hash)?;
+        reader.spend_gas(code.len() as u64);
+        if can_create(code.original_byte_slice()) {
+            return Ok(true);
         }
     }
-    Ok(rest)
+    Ok(false)
 }
 
 fn options(reader: &Reader<'_>) -> Result<Options, RpcError> {

@@ -2,7 +2,7 @@
 //!
 //! Any actor can ask for this advice, so its calls obey the tables like the actor's own.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256, Bytes};
 use revm::Inspector;
@@ -18,17 +18,34 @@ use super::trial;
 use super::visible::Visible;
 use crate::access::managers::COMPILATION_GAS;
 use crate::access_rules::records::Options;
+use crate::access_rules::revision::Revision;
+use crate::access_rules::start::Start;
 use crate::access_rules::table::{Principal, Subject};
 use crate::access_rules::{EVERYONE, Entry, Rules};
 use crate::error::StateError;
 use crate::formats::abi;
 
-/// The rules in force for `contract`.
+/// The rules that protect `contract`. A contract that hides only its views has none, because its table refuses no transaction.
 pub(super) fn rules_of(reader: &Reader<'_>, contract: Address) -> Result<Option<Rules>, RpcError> {
+    if reader.store.records().start(contract)?.is_some_and(Start::hides_only_views) {
+        return Ok(None);
+    }
+    rules_of_table(reader, contract)
+}
+
+/// The document of the table that `contract` has.
+pub(super) fn rules_of_table(reader: &Reader<'_>, contract: Address) -> Result<Option<Rules>, RpcError> {
     let Some(table) = reader.store.table_of(contract)? else { return Ok(None) };
     let document = reader.store.records().document(table)?;
     reader.count_read(document.len())?;
     Ok(Some(serde_json::from_str(&document).map_err(|_| StateError::Damaged("access rule"))?))
+}
+
+/// Whether the rules in force are still those with which a new contract starts closed.
+pub(super) fn is_as_deployed(rules: &Rules) -> bool {
+    let [reader] = &rules.readers[..] else { return false };
+    let Ok(organisation) = Principal::parse(reader) else { return false };
+    [Revision::Fourth, Revision::Fifth].into_iter().any(|revision| *rules == Rules::closed(organisation, revision))
 }
 
 /// Whether `contract` decides about its events with `canReadEvent`.
@@ -71,55 +88,6 @@ pub(super) fn missing_entries(reader: &Reader<'_>, contract: Address, rules: &Ru
     Ok(missing)
 }
 
-/// Warns if the preset is for another standard than the contract, or if the expanded `rules` would stop a token's transfers.
-pub(super) fn standard_mismatches(
-    reader: &Reader<'_>,
-    contract: Address,
-    rules: &Rules,
-) -> Result<Vec<String>, RpcError> {
-    /// For each preset, a function that all contracts of its standard have.
-    const MARKS: [(&str, &str); 5] = [
-        ("erc20", "transfer(address,uint256)"),
-        ("erc721", "safeTransferFrom(address,address,uint256)"),
-        ("erc1155", "safeTransferFrom(address,address,uint256,uint256,bytes)"),
-        ("erc3643", "batchTransfer(address[],uint256[])"),
-        ("safe", "approveHash(bytes32)"),
-    ];
-    let functions = MARKS.map(|(_, function)| (function.to_owned(), Entry::Allow(Vec::new()))).into();
-    let missing = missing_entries(reader, contract, &Rules { functions, ..Rules::default() })?;
-    let listed = rules.own_subjects()?;
-    let mut warnings = Vec::new();
-    for (preset, function) in MARKS {
-        let is_in_code = !missing.iter().any(|missing| missing == function);
-        let is_listed = listed.iter().any(|(_, subject)| subject.selector() == abi::selector(function));
-        if !is_in_code && rules.preset.as_deref() == Some(preset) {
-            warnings
-                .push(format!("the contract has no function {function}, so the preset {preset} may be the wrong one"));
-        } else if is_in_code && !is_listed {
-            warnings.push(format!("only readers can then call {function}; the preset {preset} would keep it open"));
-        }
-    }
-    Ok(warnings)
-}
-
-/// Warns of events that the expanded `rules` list with different numbers of topics. Usually, an entry that should replace the
-/// preset's lacks an `indexed`, so the preset's entry stays in force.
-pub(super) fn conflicting_events(rules: &Rules) -> Result<Vec<String>, RpcError> {
-    let mut signatures = BTreeMap::new();
-    let mut warnings = Vec::new();
-    for (signature, subject) in rules.own_subjects()? {
-        if let Subject::Event(hash, _) = subject
-            && let Some(other) = signatures.insert(hash, signature)
-        {
-            warnings.push(format!(
-                "{other} and {signature} have different numbers of topics, so both stay in force; \
-                 mark the topics with `indexed`, exactly as the contract's source does"
-            ));
-        }
-    }
-    Ok(warnings)
-}
-
 /// What the manager of `contract` should know about its expanded `rules`, one sentence each.
 pub(super) fn warnings(
     reader: &Reader<'_>,
@@ -155,30 +123,9 @@ pub(super) fn warnings(
         for account in listed_callers(rules)? {
             warnings.extend(lent_rights(reader, account, "allowed caller")?);
         }
-        warnings.extend(opened_events(reader, rules)?);
     }
     if rules.preset.as_deref() == Some("erc3643") {
         warnings.extend(unprotected_suite(reader, contract)?);
-    }
-    Ok(warnings)
-}
-
-/// Warns of events that the preset hides, and that `rules` show to everyone. The check of rules cannot find that leak.
-fn opened_events(reader: &Reader<'_>, rules: &Rules) -> Result<Vec<String>, RpcError> {
-    let Some(name) = &rules.preset else { return Ok(Vec::new()) };
-    check_gas(reader)?;
-    reader.spend_gas(COMPILATION_GAS);
-    let preset = Rules { preset: Some(name.clone()), ..Rules::default() }.expanded()?;
-    let mut hidden = preset.own_subjects()?;
-    hidden.retain(|(signature, _)| preset.events.get(*signature).is_some_and(|entry| !is_open(entry)));
-    let mut warnings = Vec::new();
-    for (signature, subject) in rules.own_subjects()? {
-        if rules.events.get(signature).is_some_and(is_open) && hidden.iter().any(|(_, each)| *each == subject) {
-            warnings.push(format!(
-                "everyone can read the event {signature}, which the preset {name} would hide; \
-                 a rival can follow all accounts from such events"
-            ));
-        }
     }
     Ok(warnings)
 }

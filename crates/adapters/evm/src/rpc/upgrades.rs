@@ -38,7 +38,7 @@ const IMPLEMENTATION: &str = "implementation()";
 
 /// The functions of ERC-173. The owner of such a proxy is its admin. hardhat-deploy asks for it without a `from`.
 const OWNER: &str = "owner()";
-const TRANSFER_OWNERSHIP: &str = "transferOwnership(address)";
+pub(super) const TRANSFER_OWNERSHIP: &str = "transferOwnership(address)";
 
 /// From these, tools learn which function upgrades a contract, and which code it has.
 const GETTERS: [&str; 4] = ["UPGRADE_INTERFACE_VERSION()", "facets()", "facetAddresses()", "facetAddress(bytes4)"];
@@ -136,7 +136,7 @@ fn allow<'s>(signatures: impl IntoIterator<Item = &'s str>, who: &str) -> BTreeM
 }
 
 /// Those of the `functions` that `contract` has, or code to which it forwards them.
-fn functions_in_code<'f>(
+pub(super) fn functions_in_code<'f>(
     reader: &Reader<'_>,
     contract: Address,
     functions: &[&'f str],

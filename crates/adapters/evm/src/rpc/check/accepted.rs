@@ -7,6 +7,7 @@ use alloy_primitives::Selector;
 use super::recorder::Read;
 use super::secrets::Field;
 use super::target::{Function, Target};
+use crate::access_rules::table::Subject;
 use crate::formats::abi;
 
 /// A hidden field on which a function depends.
@@ -118,8 +119,23 @@ const ACCEPTED: [Accepted; 9] = [
     },
 ];
 
-/// The reason with which the target's preset accepts `disclosure`.
-pub(super) fn by_preset(target: &Target, disclosure: &Disclosure<'_>) -> Option<&'static str> {
+/// The reason with which the target's preset or its entries accept `disclosure`.
+pub(super) fn reason(target: &Target, disclosure: &Disclosure<'_>) -> Option<&'static str> {
+    let callers = &disclosure.function.listed_callers;
+    let is_granted = |view: &Selector| target.lists(Subject::Function(view.0), callers);
+    if !callers.is_empty() && disclosure.field.closed_views.iter().any(is_granted) {
+        return Some("the rules list these callers for a view that returns it");
+    }
+    by_preset(target, disclosure)
+}
+
+/// The reason with which the target's preset accepts that a function calls contracts which the asker may not read.
+pub(super) fn unreadable_callees(target: &Target) -> Option<&'static str> {
+    let calls_for_its_users = matches!(target.preset.as_deref(), Some("safe" | "entry_point"));
+    calls_for_its_users.then_some("Safes and EntryPoints call the handlers and accounts that their users choose")
+}
+
+fn by_preset(target: &Target, disclosure: &Disclosure<'_>) -> Option<&'static str> {
     let preset = target.preset.as_deref()?;
     let Disclosure { function, read, field, is_emptiness } = *disclosure;
     let is_among =

@@ -18,21 +18,35 @@ const RIVAL_PLACES_MAX: usize = 4;
 /// The work of encoding all calls of a function, as gas for each byte of its signature. It covers deeply nested arrays.
 const SIGNATURE_BYTE_GAS: u64 = 4_000;
 
-/// The same for one of its at most 28 calls.
-const CALL_SIGNATURE_BYTE_GAS: u64 = SIGNATURE_BYTE_GAS / 28;
+/// The same for one of its at most 35 calls.
+const CALL_SIGNATURE_BYTE_GAS: u64 = SIGNATURE_BYTE_GAS / 35;
 
 /// An amount that the planted funds cover, and a time that lies in the future.
 pub(super) const LARGE: U256 = U256::from_limbs([1 << 40, 0, 0, 0]);
 
 /// The numbers that the rival tries. One is also the ID of a token, true, and a value of an enum.
-const NUMBERS: [U256; 4] = [U256::ONE, LARGE, U256::MAX, U256::ZERO];
+const NUMBERS: [Numbers; 5] = [
+    Numbers::All(U256::ONE),
+    Numbers::All(LARGE),
+    Numbers::All(U256::MAX),
+    Numbers::All(U256::ZERO),
+    Numbers::FirstItem,
+];
+
+/// The numbers in one call.
+#[derive(Clone, Copy)]
+enum Numbers {
+    All(U256),
+    /// Zero in the first integer, and one in all others: the offset and the count of a list's first item.
+    FirstItem,
+}
 
 /// One choice of arguments.
 #[derive(Clone)]
 pub(super) struct Arguments {
     /// For each parameter, the account that it gets wherever it has an address.
     accounts: Vec<Address>,
-    number: U256,
+    numbers: Numbers,
     /// What each `bytes32` gets in place of the number.
     hash: Option<B256>,
 }
@@ -40,7 +54,17 @@ pub(super) struct Arguments {
 pub(super) struct Call {
     pub(super) arguments: Arguments,
     pub(super) input: Bytes,
+    /// Whether it has the first choice of accounts, and small numbers. Such a call is the likeliest to succeed.
+    pub(super) is_ordinary: bool,
     text: String,
+}
+
+/// What one parameter gets.
+#[derive(Clone, Copy)]
+struct Filling {
+    account: Address,
+    number: U256,
+    hash: Option<B256>,
 }
 
 /// The encoding of a value.
@@ -63,9 +87,11 @@ fn encode_all(function: &Function) -> Option<Vec<Call>> {
         return None;
     }
     let mut calls: Vec<Call> = Vec::new();
-    for number in NUMBERS {
-        for accounts in admitted_accounts(function) {
-            let call = Call::new(function, Arguments { accounts, number, hash: None })?;
+    for numbers in NUMBERS {
+        let is_small = !matches!(numbers, Numbers::All(number) if number >= LARGE);
+        for (choice, accounts) in admitted_accounts(function).into_iter().enumerate() {
+            let mut call = Call::new(function, Arguments { accounts, numbers, hash: None })?;
+            call.is_ordinary = is_small && choice == 0;
             if calls.iter().all(|earlier| earlier.input != call.input) {
                 calls.push(call);
             }
@@ -81,14 +107,22 @@ pub(super) fn with_words(selector: Selector, words: &[B256]) -> Bytes {
 
 impl Call {
     fn new(function: &Function, arguments: Arguments) -> Option<Self> {
-        let parameters = function.parameters.iter().zip(&arguments.accounts);
-        let values = parameters.map(|(parameter, account)| encode(&parameter.kind, *account, &arguments));
-        let Encoded { bytes, text, .. } = sequence(&values.collect::<Option<Vec<_>>>()?)?;
+        let first_integer = function.parameters.iter().position(|parameter| parameter.kind.contains("int"));
+        let mut values = Vec::new();
+        for (index, (parameter, account)) in function.parameters.iter().zip(&arguments.accounts).enumerate() {
+            let number = match arguments.numbers {
+                Numbers::All(number) => number,
+                Numbers::FirstItem if first_integer == Some(index) => U256::ZERO,
+                Numbers::FirstItem => U256::ONE,
+            };
+            values.push(encode(&parameter.kind, Filling { account: *account, number, hash: arguments.hash })?);
+        }
+        let Encoded { bytes, text, .. } = sequence(&values)?;
         let input = match function.subject {
             Subject::Function(selector) => [&selector[..], &bytes].concat().into(),
             Subject::Receive | Subject::Event(..) => Bytes::new(),
         };
-        Some(Self { arguments, input, text: format!("{}({text})", function.name()) })
+        Some(Self { arguments, input, is_ordinary: false, text: format!("{}({text})", function.name()) })
     }
 
     /// The same call with `hash` in each `bytes32`. `None` if it has no such parameter.
@@ -98,8 +132,13 @@ impl Call {
         Ok(call.filter(|call| call.input != self.input))
     }
 
-    pub(super) fn shown(&self) -> ShownCall {
-        ShownCall { text: self.text.clone(), from: RIVAL.to_string(), data: self.input.to_string() }
+    /// The call in a report, with the `write` that the rival has simulated before it.
+    pub(super) fn shown(&self, write: Option<&Self>) -> ShownCall {
+        let text = match write {
+            Some(write) => format!("{}, and then {}", write.text, self.text),
+            None => self.text.clone(),
+        };
+        ShownCall { text, from: RIVAL.to_string(), data: self.input.to_string() }
     }
 }
 
@@ -151,9 +190,9 @@ fn usable_accounts(limit: &Limit) -> impl Iterator<Item = Address> + Clone + '_ 
 }
 
 /// A value of the canonical type `kind`. An array of any length gets one element.
-fn encode(kind: &str, account: Address, arguments: &Arguments) -> Option<Encoded> {
+fn encode(kind: &str, filling: Filling) -> Option<Encoded> {
     if let Some((element, length)) = kind.strip_suffix(']').and_then(|rest| rest.rsplit_once('[')) {
-        let element = encode(element, account, arguments)?;
+        let element = encode(element, filling)?;
         // Arrays of empty tuples could be nested without ever becoming too long.
         if element.bytes.is_empty() {
             return None;
@@ -168,29 +207,29 @@ fn encode(kind: &str, account: Address, arguments: &Arguments) -> Option<Encoded
     }
     if kind.starts_with('(') {
         let members = Signature::parse(&format!("tuple{kind}")).ok()?.parameters;
-        let values = members.iter().map(|member| encode(&member.kind, account, arguments));
+        let values = members.iter().map(|member| encode(&member.kind, filling));
         let tuple = sequence(&values.collect::<Option<Vec<_>>>()?)?;
         return Some(Encoded { text: format!("({})", tuple.text), ..tuple });
     }
-    Some(elementary(kind, account, arguments))
+    Some(elementary(kind, filling))
 }
 
-fn elementary(kind: &str, account: Address, arguments: &Arguments) -> Encoded {
+fn elementary(kind: &str, Filling { account, number, hash }: Filling) -> Encoded {
     let word = |word: B256, text: String| Encoded { bytes: word.to_vec(), is_dynamic: false, text };
     let size = |prefix: &str| kind.strip_prefix(prefix).and_then(|digits| digits.parse::<usize>().ok());
-    let within = |bits: usize| arguments.number.min(U256::MAX >> (256 - bits));
+    let within = |bits: usize| number.min(U256::MAX >> (256 - bits));
     if let Some(bits) = size("uint").or(size("int").map(|bits| bits - 1)) {
         let number = within(bits);
         let text = if number > LARGE { format!("2**{bits} - 1") } else { number.to_string() };
         return word(number.into(), text);
     }
     if let Some(bytes) = size("bytes") {
-        let value = arguments.hash.filter(|_| bytes == 32).unwrap_or((within(8 * bytes) << (256 - 8 * bytes)).into());
+        let value = hash.filter(|_| bytes == 32).unwrap_or((within(8 * bytes) << (256 - 8 * bytes)).into());
         return word(value, Bytes::copy_from_slice(&value[..bytes]).to_string());
     }
     match kind {
         "address" => word(account.into_word(), accounts::name(account)),
-        "bool" => word(within(1).into(), (!arguments.number.is_zero()).to_string()),
+        "bool" => word(within(1).into(), (!number.is_zero()).to_string()),
         // Functions often decode such data as an address.
         "bytes" | "string" => {
             with_length(32, word(account.into_word(), format!("abi.encode({})", accounts::name(account))))

@@ -37,6 +37,12 @@ pub(super) fn selectors(code: &[u8]) -> BTreeSet<Selector> {
     pushes.filter(is_compared).map(|push| Selector::left_padding_from(push.operand)).collect()
 }
 
+/// Whether `code` contains `constant`. Compilers push a constant without its leading zeros.
+pub(super) fn has_constant(code: &[u8], constant: &[u8]) -> bool {
+    let significant = &constant[constant.iter().take_while(|byte| **byte == 0).count()..];
+    memchr::memmem::find(code, significant).is_some()
+}
+
 /// The numbers of topics with which `code` logs the event `topic`. The result is empty if the code computes or copies that constant.
 ///
 /// The LOG need not be near the constant, because compilers share the ends of functions. So this follows all branches from there.

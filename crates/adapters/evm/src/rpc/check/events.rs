@@ -1,4 +1,4 @@
-//! Finds the entries of events whose marks `indexed` differ from those of the contract.
+//! Finds the entries of events that show everyone what the preset hides, or whose marks `indexed` differ from those of the contract.
 //!
 //! With another number of topics, an entry never applies. With the same number in other places, it admits the wrong account.
 
@@ -7,13 +7,16 @@ use std::collections::BTreeSet;
 use alloy_primitives::B256;
 
 use super::code;
-use super::interface::Interface;
+use super::interface::{ABI_HINT, Interface};
 use super::report::{Finding, Kind, Report};
 use super::runner::{Runner, Stop};
 use super::survey::Survey;
 use super::target::Target;
+use crate::access::managers::COMPILATION_GAS;
+use crate::access_rules::Rules;
 use crate::access_rules::signature::Signature;
 use crate::access_rules::table::Subject;
+use crate::rpc::error::RpcError;
 
 pub(super) fn check(
     runner: &Runner<'_>,
@@ -22,8 +25,16 @@ pub(super) fn check(
     survey: &Survey,
     report: &mut Report,
 ) -> Result<(), Stop> {
+    runner.spend(COMPILATION_GAS)?;
+    let preset = Rules { preset: target.preset.clone(), ..Rules::default() }.compile().map_err(RpcError::from)?;
     for (subject, signature) in &target.events {
         let Subject::Event(topic, count) = *subject else { continue };
+        let in_preset = preset.rules.get(subject);
+        if target.is_open(*subject) && in_preset.is_some_and(|rule| !rule.admits_everyone) {
+            let message = "everyone can read it, so a rival can follow all accounts";
+            let finding = Finding::new(Kind::Leak, signature, message, "admit only its parties, as the preset does");
+            report.add(finding, target.reason(*subject));
+        }
         let hash = B256::new(topic);
         let emitted = emitted_counts(runner, survey, hash)?;
         // The preset lists Safe's events as each of its releases has them.
@@ -42,10 +53,10 @@ pub(super) fn check(
                     count - 1
                 )
             }
-            (None, None) if target.preset.is_none() => {
-                report
-                    .unchecked
-                    .push(format!("the topics of {signature}: the code does not show them, so pass the ABI"));
+            // A standard fixes the topics of its events. An event that the code lacks has none yet.
+            (None, None) if in_preset.is_none() && survey.codes.iter().any(|code| code::has_constant(code, &topic)) => {
+                let finding = Finding::new(Kind::Incomplete, signature, "the code does not show its topics", ABI_HINT);
+                report.add(finding, target.reason(*subject));
                 continue;
             }
             _ => continue,

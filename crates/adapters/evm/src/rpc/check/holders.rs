@@ -58,7 +58,7 @@ pub(super) fn check(
         if !others.remove(&selector) {
             continue;
         }
-        match target.rules.get(&Subject::Function(selector.0)) {
+        match target.table.rules.get(&Subject::Function(selector.0)) {
             None => add_unlisted(target, (selector, signature), need, report),
             Some(rule) if rule.admits_everyone => {}
             Some(rule) if rule.parties.is_empty() => {
@@ -75,7 +75,7 @@ pub(super) fn check(
     }
 
     let Some(balance) = balance_slot(runner)? else { return Ok(()) };
-    others.retain(|selector| !target.rules.contains_key(&Subject::Function(selector.0)));
+    others.retain(|selector| !target.table.rules.contains_key(&Subject::Function(selector.0)));
     for selector in others {
         if let Some(need) = spends_own_balance(runner, target, selector, balance)? {
             add_unlisted(target, (selector, &interface.name(selector)), need, report);
@@ -85,7 +85,8 @@ pub(super) fn check(
 }
 
 fn add_unlisted(target: &Target, (selector, name): (Selector, &str), need: Need, report: &mut Report) {
-    let finding = Finding::new(Kind::Blocked, name, "holders cannot call it, because the rules do not list it", HINT);
+    let hint = if target.is_as_deployed { "the contract is still closed; run synod contract protect" } else { HINT };
+    let finding = Finding::new(Kind::Blocked, name, "holders cannot call it, because the rules do not list it", hint);
     let harmless = (need == Need::Optional).then_some("holders can move their tokens without it");
     report.add(finding, target.reason(Subject::Function(selector.0)).or(harmless));
 }

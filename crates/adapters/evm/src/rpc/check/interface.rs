@@ -1,6 +1,6 @@
 //! The names of a contract's functions, and the layout of its events. Code contains only their hashes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{B256, Selector};
 use serde::Deserialize;
@@ -17,6 +17,9 @@ const ABI_BYTES_MAX: usize = 256 << 10;
 
 /// The work of parsing and hashing one byte of an ABI, as gas.
 const ABI_BYTE_GAS: u64 = 50;
+
+/// The remedy for what the code does not show.
+pub(super) const ABI_HINT: &str = "pass the contract's ABI, with --abi or the option abi";
 
 /// Functions of common standards that the presets leave to readers.
 const STANDARD_FUNCTIONS: [&str; 10] = [
@@ -35,6 +38,8 @@ const STANDARD_FUNCTIONS: [&str; 10] = [
 /// What the standards, the rules and the ABI say about a contract.
 pub(super) struct Interface {
     functions: BTreeMap<Selector, String>,
+    /// The functions of the ABI.
+    pub(super) declared: BTreeSet<Selector>,
     /// The events of the ABI, by their first topic.
     pub(super) events: BTreeMap<B256, Signature>,
 }
@@ -54,7 +59,7 @@ struct Item {
 impl Interface {
     pub(super) fn new(reader: &Reader<'_>, abi: Option<&RawValue>) -> Result<Self, RpcError> {
         let functions = STANDARD_FUNCTIONS.map(|signature| (abi::selector(signature), signature.to_owned()));
-        let mut interface = Self { functions: functions.into(), events: BTreeMap::new() };
+        let mut interface = Self { functions: functions.into(), declared: BTreeSet::new(), events: BTreeMap::new() };
         let Some(json) = abi.map(RawValue::get) else { return Ok(interface) };
         if json.len() > ABI_BYTES_MAX {
             return Err(RpcError::invalid_params(format!("an ABI has at most {ABI_BYTES_MAX} bytes")));
@@ -70,7 +75,9 @@ impl Interface {
             if item.kind == "event" {
                 interface.events.insert(hash, signature);
             } else if item.kind == "function" {
-                interface.functions.insert(Selector::from_slice(&hash[..4]), signature.to_string());
+                let selector = Selector::from_slice(&hash[..4]);
+                interface.functions.insert(selector, signature.to_string());
+                interface.declared.insert(selector);
             }
         }
         Ok(interface)

@@ -1,24 +1,27 @@
 //! Finds the hidden storage on which a function's answer to the rival depends.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
-use alloy_primitives::U256;
+use alloy_primitives::{Address, U256};
 
 use super::accepted::{self, Disclosure};
-use super::accounts::RIVAL;
+use super::accounts::{RIVAL, real_accounts_in};
 use super::calls::{self, Call};
 use super::interface::Interface;
 use super::observation::{Channel, Observation};
 use super::progress::{self, Stage};
-use super::recorder::Read;
+use super::recorder::{Read, Slot};
 use super::report::{Finding, Kind, Report};
-use super::runner::{Runner, Stop};
+use super::runner::{Run, Runner, Stop};
 use super::secrets::{Field, Secrets, number};
+use super::survey::{Survey, Write};
 use super::target::{Function, Target};
 
 /// The most findings about one function. A contract could otherwise make the response as long as it likes.
 const FUNCTION_FINDINGS_MAX: usize = 8;
+
+const REVIEW: &str = "review what the callers of this function learn";
 
 /// The trial of one function.
 struct Trial<'t> {
@@ -30,6 +33,10 @@ struct Trial<'t> {
     found: BTreeMap<String, Found<'t>>,
     /// Whether a call has ended with gas left, with all its reads noted, and without being kept from a contract that the asker may read.
     has_followed_call: bool,
+    has_succeeded: bool,
+    has_written: bool,
+    /// The write that the rival simulates before the present call.
+    write: Option<&'t Call>,
 }
 
 struct Found<'t> {
@@ -51,36 +58,68 @@ enum Weight {
 pub(super) fn check(
     runner: &mut Runner<'_>,
     target: &Target,
-    (interface, secrets): (&Interface, &Secrets),
+    (interface, survey): (&Interface, &Survey),
     function: &Function,
     report: &mut Report,
 ) -> Result<(), Stop> {
-    let mut trial = Trial { target, interface, secrets, function, found: BTreeMap::new(), has_followed_call: false };
+    let is_listed = !function.listed_callers.is_empty();
+    if is_listed && function.is_for_admins() {
+        let finding = Finding::new(Kind::Incomplete, &function.signature, "the check does not play an admin", REVIEW);
+        report.add(finding, Some("an account that may upgrade a contract can read all its data"));
+        return Ok(());
+    }
+    let mut trial = Trial {
+        target,
+        interface,
+        secrets: &survey.secrets,
+        function,
+        found: BTreeMap::new(),
+        has_followed_call: false,
+        has_succeeded: false,
+        has_written: false,
+        write: None,
+    };
     let outcome = match calls::of(runner, function)? {
-        Some(calls) => trial.try_calls(runner, &calls),
+        Some(calls) => trial.try_calls(runner, &calls, &survey.writes),
         None => Err(Stop::Exhausted),
     };
     for Found { finding, reason, .. } in trial.found.into_values() {
         report.add(finding, reason);
     }
-    if let Err(Stop::Exhausted) = outcome {
-        report.add(Finding::incomplete(&function.signature), target.reason(function.subject));
-        return Ok(());
-    }
-    outcome
+    let incomplete = match outcome {
+        Err(Stop::Failed(error)) => return Err(error.into()),
+        Err(Stop::Exhausted) => Finding::exhausted(&function.signature),
+        // A real caller may have a role in the contract. A planted role could show the asker what the contract hides from its readers.
+        Ok(()) if is_listed && !trial.has_succeeded => {
+            let message =
+                "the contract refuses each call of an invented account, so the check cannot play the listed callers";
+            Finding::new(Kind::Incomplete, &function.signature, message, REVIEW)
+        }
+        Ok(()) => return Ok(()),
+    };
+    report.add(incomplete, target.reason(function.subject));
+    Ok(())
 }
 
 impl<'t> Trial<'t> {
-    fn try_calls(&mut self, runner: &mut Runner<'_>, calls: &[Call]) -> Result<(), Stop> {
+    fn try_calls(&mut self, runner: &mut Runner<'_>, calls: &[Call], writes: &'t [Write]) -> Result<(), Stop> {
+        let mut read_slots = Vec::new();
         for call in calls {
-            self.try_call(runner, call)?;
+            read_slots.push(self.try_call(runner, call)?);
+        }
+        if !self.has_written {
+            for (call, slots) in calls.iter().zip(&read_slots) {
+                self.try_after_writes(runner, call, slots, writes)?;
+            }
         }
         // Huge arguments may rightly exhaust a call. But if all calls end so, the check has not seen the function.
         if calls.is_empty() || self.has_followed_call { Ok(()) } else { Err(Stop::Exhausted) }
     }
 
-    fn try_call(&mut self, runner: &mut Runner<'_>, call: &Call) -> Result<(), Stop> {
+    /// Returns the slots that the call has read.
+    fn try_call(&mut self, runner: &mut Runner<'_>, call: &Call) -> Result<BTreeSet<Slot>, Stop> {
         let first = progress::begin(runner, &call.input)?;
+        let mut slots: BTreeSet<_> = first.run.trace.reads.iter().map(|read| read.slot).collect();
         self.vary_secrets(runner, call, &first)?;
         let last = match progress::advance(runner, self.secrets, self.function, &call.input, &first)? {
             Some(last) => {
@@ -89,9 +128,11 @@ impl<'t> Trial<'t> {
             }
             None => first,
         };
-        self.note_inner_calls(call, &last);
+        self.note_inner_calls(runner, call, &last);
         let trace = &last.run.trace;
+        slots.extend(trace.reads.iter().map(|read| read.slot));
         self.has_followed_call |= !last.run.is_out_of_gas && !trace.has_further_reads && !trace.is_confined;
+        self.has_written |= !last.run.changes.is_empty();
 
         // A function that compares an argument with a hash answers differently only if the rival guesses that hash.
         if let Some(hash) = last.run.trace.last_hash
@@ -100,11 +141,37 @@ impl<'t> Trial<'t> {
             let run = runner.call(&guess.input, &last.plants)?;
             self.vary_secrets(runner, &guess, &Stage { run, ..last })?;
         }
+        Ok(slots)
+    }
+
+    /// Repeats a call after each write that changes one of the `slots` which it has read. Other writes cannot affect it.
+    fn try_after_writes(
+        &mut self,
+        runner: &mut Runner<'_>,
+        call: &Call,
+        slots: &BTreeSet<Slot>,
+        writes: &'t [Write],
+    ) -> Result<(), Stop> {
+        if !real_accounts_in(&call.input).is_empty() {
+            return Ok(());
+        }
+        for Write { call: write, stage } in writes {
+            if stage.run.changes.keys().any(|slot| slots.contains(slot)) {
+                self.write = Some(write);
+                let run = runner.call_after(&write.input, &call.input, &stage.plants)?;
+                let after = Stage { run, plants: stage.plants.clone(), owns_token: stage.owns_token };
+                self.vary_secrets(runner, call, &after)?;
+            }
+        }
         Ok(())
     }
 
     fn vary_secrets(&mut self, runner: &mut Runner<'_>, call: &Call, stage: &Stage) -> Result<(), Stop> {
         let trace = &stage.run.trace;
+        self.has_succeeded |= stage.run.is_success;
+        if let Some(callee) = trace.unreadable {
+            self.note_unreadable(call, callee);
+        }
         for read in trace.reads.iter().filter(|read| read.keys.has_holder || !stage.owns_token) {
             for field in self.secrets.hidden_in(read) {
                 // The address of an implementation or a helper is no data of a holder, and another one would only break the call.
@@ -138,21 +205,35 @@ impl<'t> Trial<'t> {
             let word = field.set(read.value, value);
             if let Entry::Vacant(entry) = observations.entry(field.get(word)) {
                 plants.insert(read.slot, word);
-                let run = runner.call(&call.input, &plants)?;
-                entry.insert(Observation::of(runner, self.target, &run)?);
+                let run = match self.write {
+                    Some(write) => runner.call_after(&write.input, &call.input, &plants)?,
+                    None => runner.call(&call.input, &plants)?,
+                };
+                if !self.write_differs(runner, &stage.run, &run)? {
+                    entry.insert(Observation::of(runner, self.target, &run)?);
+                }
             }
         }
-        let empty = observations.remove(&U256::ZERO).expect("zero is among the values of each field");
+        let empty = observations.remove(&U256::ZERO);
         let Some((_, filled)) = observations.pop_first() else { return Ok(None) };
         let mut differences = Vec::new();
         for other in observations.values() {
             differences.extend(filled.difference(other, self.target).map(|channel| (channel, false)));
         }
-        differences.extend(filled.difference(&empty, self.target).map(|channel| (channel, true)));
+        let from_empty = empty.and_then(|empty| filled.difference(&empty, self.target));
+        differences.extend(from_empty.map(|channel| (channel, true)));
         // An accepted event must not hide a difference at another value.
         let is_accepted =
             |channel| matches!(channel, Channel::Event(Some(event)) if self.target.reason(event).is_some());
         Ok(differences.into_iter().min_by_key(|(channel, _)| is_accepted(*channel)))
+    }
+
+    /// Whether the write before two runs already tells them apart, by more than its gas. That is a finding about the write alone.
+    fn write_differs(&self, runner: &Runner<'_>, one: &Run, other: &Run) -> Result<bool, Stop> {
+        let (Some(one), Some(other)) = (&one.earlier, &other.earlier) else { return Ok(false) };
+        let seen = Observation::of(runner, self.target, one)?;
+        let channel = seen.difference(&Observation::of(runner, self.target, other)?, self.target);
+        Ok(!matches!(channel, None | Some(Channel::Gas)))
     }
 
     fn note_leak(&mut self, call: &Call, storage: String, channel: Channel, disclosure: &Disclosure<'_>) {
@@ -170,23 +251,33 @@ impl<'t> Trial<'t> {
             Channel::Event(_) => event_name.map_or("an event".to_owned(), |name| format!("the event {name}")),
             Channel::Gas => "its gas".to_owned(),
         };
-        let remedy = match channel {
+        let is_listed = !self.function.listed_callers.is_empty();
+        let hint = match channel {
             Channel::Event(_) => "take the payer and \"transaction sender\" out of the event's entry",
             Channel::Gas if !self.target.has_constant_gas => {
                 "let members set \"constant_gas\": true in the instance's setting access"
             }
+            _ if self.write.is_some() => {
+                "let the contract refuse this read in the block of a write, or admit only readers to one of the two"
+            }
+            _ if is_listed => "change the contract's code, or make these callers readers",
             _ if self.is_needed_by_holders() => "holders need this function, so change its code",
             _ if disclosure.read.keys.has_holder => {
                 "admit only the parameter that names the holder, as in [\"owner\"], or only readers, with []"
             }
             _ => "admit only readers, with [], or open the view if its value is no secret",
         };
-        let hint = format!("{remedy}; if a rival may learn this, name the function under [accept] in the rules");
-        let finding =
-            Finding::new(Kind::Leak, &self.function.signature, format!("{observed} depends on {storage}"), hint);
-        let reason = accepted::by_preset(self.target, disclosure).or_else(|| self.target.reason(event?));
+        let occasion = match (is_listed, self.write.is_some()) {
+            (false, false) => "",
+            (false, true) => "after a simulated write, ",
+            (true, false) => "for a listed caller, ",
+            (true, true) => "after a listed caller's simulated write, ",
+        };
+        let message = format!("{occasion}{observed} depends on {storage}");
+        let finding = Finding::new(Kind::Leak, &self.function.signature, message, hint);
+        let reason = accepted::reason(self.target, disclosure).or_else(|| self.target.reason(event?));
         let weight = if matches!(channel, Channel::Gas) { Weight::Gas } else { Weight::Plain };
-        self.note(storage, Found { finding: finding.shown_by(call.shown()), reason, weight });
+        self.note(storage, Found { finding: finding.shown_by(call.shown(self.write)), reason, weight });
     }
 
     /// Whether the function moves tokens, and no narrower rule would still let holders use it.
@@ -198,27 +289,35 @@ impl<'t> Trial<'t> {
         }
     }
 
+    fn note_unreadable(&mut self, call: &Call, callee: Address) {
+        let message = format!("it calls {callee}, which you may not read, so the check has answered with zeros");
+        let hint = "review what the function passes on from that contract, or become its reader";
+        let finding = Finding::new(Kind::Incomplete, &self.function.signature, message.clone(), hint);
+        let reason = accepted::unreadable_callees(self.target);
+        self.note(message, Found { finding: finding.shown_by(call.shown(self.write)), reason, weight: Weight::Plain });
+    }
+
     /// Notes a call that runs the rival's code, or one that fails at the rules of another contract.
-    fn note_inner_calls(&mut self, call: &Call, stage: &Stage) {
+    fn note_inner_calls(&mut self, runner: &Runner<'_>, call: &Call, stage: &Stage) {
         let signature = &self.function.signature;
         if stage.run.trace.calls.iter().any(|inner| inner.callee == RIVAL && inner.is_delegated) {
             let message = "it runs the rival's code with DELEGATECALL, so the rival reads all storage";
             let finding = Finding::new(Kind::Leak, signature, message, "admit only readers, with []");
             self.note(
                 message.into(),
-                Found { finding: finding.shown_by(call.shown()), reason: None, weight: Weight::Plain },
+                Found { finding: finding.shown_by(call.shown(None)), reason: None, weight: Weight::Plain },
             );
         }
         let Some(refused) = stage.run.trace.refused.as_ref().filter(|_| !stage.run.is_success) else { return };
-        // Inner calls meet the rules in force, which proposed ones will replace.
-        if self.target.is_proposed && refused.callee == self.target.address {
+        // The inner call has met the rules in force, which the proposed ones will replace.
+        if self.target.is_proposed && !runner.has_proposal() && refused.callee == self.target.address {
             return;
         }
         let function = self.interface.name(refused.selector().unwrap_or_default());
         let message = format!("it fails, because {} may not call {function} of {}", refused.caller, refused.callee);
-        let hint = format!("run synod contract protect {} --add --reader {}", refused.callee, refused.caller);
+        let hint = format!("run synod contract protect {} --reader {}", refused.callee, refused.caller);
         let finding = Finding::new(Kind::Blocked, signature, message.clone(), hint);
-        self.note(message, Found { finding: finding.shown_by(call.shown()), reason: None, weight: Weight::Plain });
+        self.note(message, Found { finding: finding.shown_by(call.shown(None)), reason: None, weight: Weight::Plain });
     }
 
     /// Keeps `found`, unless an earlier finding about its `topic` says as much.

@@ -3,12 +3,15 @@
 //! The check needs no knowledge of the contract's source. It invents two accounts, a *rival* and a *holder*, and works on a copy of the state.
 //!
 //! 1. It surveys the contract's views, to learn which storage is hidden (`secrets`).
-//! 2. It calls each function that the rules let a rival call, with several arguments (`calls`).
+//! 2. It calls each function that the rules let a rival call, with several arguments (`calls`). The rival also takes the place of the
+//!    addresses and actors that an entry lists.
 //! 3. If a call fails, it plants the funds that the call needs to get further (`progress`).
 //! 4. It repeats the call with other values in each hidden slot that the call has read. If the rival observes a difference, the function
 //!    leaks that slot (`leaks`).
+//! 5. It does the same for each view after each write that concerns it, because callers can simulate both in one request.
 //!
-//! So it finds leaks, and proves no absence. It also looks for what holders cannot call, for events whose topics do not fit, and for proxies.
+//! So it finds leaks, and proves no absence. What it cannot try is a finding too. It also looks for what holders cannot call, for events
+//! whose topics do not fit, and for proxies.
 //!
 //! **The check must not become an oracle.** It never calls in the name of a real account, and the data of each real account in a call's
 //! arguments reads as zero (`recorder`). Such a call stays within the checked contract. The check also runs no code on the storage of a contract
@@ -41,7 +44,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use self::interface::Interface;
+use self::interface::{ABI_HINT, Interface};
 use self::permission::Permission;
 use self::report::{Finding, Kind, Report};
 use self::runner::{Runner, Stop};
@@ -104,15 +107,8 @@ pub(super) fn check(
     let mut report = Report::default();
     match Target::new(reader, options, contract, request.rules)? {
         Some(target) if options.is_enforced => take_steps(&mut runner, &target, interface, request.step, &mut report)?,
-        _ => {
-            report.findings.push(unprotected(options));
-            runner.allow(STEP_GAS_MAX);
-            note_exhaustion(proxies::check(&mut runner, &mut report), "proxies", &mut report)?;
-        }
+        _ => report.add(unprotected(options), None),
     }
-    report.unchecked.extend(runner.unreadable.iter().map(|address| {
-        format!("the calls of {address}: you may not read that contract, so the check has answered them with zeros")
-    }));
     report.calls = runner.call_count;
     report.gas = gas_before - reader.gas_left.get();
     Ok(serde_json::to_value(report).expect("a report has only texts, numbers and lists"))
@@ -125,19 +121,19 @@ fn take_steps(
     first: usize,
     report: &mut Report,
 ) -> Result<(), RpcError> {
-    let functions = target.functions.iter().filter(|function| function.admits_rivals()).map(Step::Function);
+    let functions = target.played.iter().map(Step::Function);
     let steps: Vec<_> = functions.chain([Step::Holders, Step::Events, Step::Proxies]).collect();
     if first >= steps.len() {
         return Err(RpcError::invalid_params("the check has no such step; begin again without `step`"));
     }
     interface.add_functions(target);
+    runner.apply_proposal(target)?;
     let mut survey = Survey::default();
     runner.allow(SURVEY_GAS_MAX);
-    note_exhaustion(survey.complete(runner, target), "the contract's views", report)?;
-    if survey.selectors.is_empty() && !target.functions.is_empty() {
-        report
-            .unchecked
-            .push("the contract's views: its code has no list of functions in a form that the check knows".into());
+    note_exhaustion(survey.complete(runner, target, &interface), "the contract's views", target, report)?;
+    if survey.lacks_functions {
+        let message = "its code has no list of functions in a form that the check knows";
+        target.add_general(Finding::new(Kind::Incomplete, "the contract's views", message, ABI_HINT), report);
     }
     report.implementations = survey.implementations.iter().map(Address::to_string).collect();
 
@@ -151,27 +147,29 @@ fn take_steps(
         let (outcome, subject) = match step {
             Step::Function(function) => {
                 report.functions += 1;
-                (
-                    leaks::check(runner, target, (&interface, &survey.secrets), function, report),
-                    function.signature.as_str(),
-                )
+                (leaks::check(runner, target, (&interface, &survey), function, report), function.signature.as_str())
             }
             Step::Holders => (holders::check(runner, target, &interface, &survey, report), "the calls of holders"),
             Step::Events => (events::check(runner, target, &interface, &survey, report), "the events"),
-            Step::Proxies => (proxies::check(runner, report), "proxies"),
+            Step::Proxies => (proxies::check(runner, target, report), "proxies"),
         };
-        note_exhaustion(outcome, subject, report)?;
+        note_exhaustion(outcome, subject, target, report)?;
     }
     Ok(())
 }
 
 /// Work that has exceeded its gas is a finding, because a deployment must not pass on a check that has not run.
-fn note_exhaustion(outcome: Result<(), Stop>, subject: &str, report: &mut Report) -> Result<(), RpcError> {
+fn note_exhaustion(
+    outcome: Result<(), Stop>,
+    subject: &str,
+    target: &Target,
+    report: &mut Report,
+) -> Result<(), RpcError> {
     match outcome {
         Ok(()) => Ok(()),
         Err(Stop::Failed(error)) => Err(error),
         Err(Stop::Exhausted) => {
-            report.findings.push(Finding::incomplete(subject));
+            target.add_general(Finding::exhausted(subject), report);
             Ok(())
         }
     }

@@ -84,7 +84,7 @@ fn is_visible(runner: &Runner<'_>, target: &Target, log: &Log) -> Result<bool, S
     let subject = Subject::of_log(log.topics());
     let store = &runner.reader.store;
     let rule: Rule = if log.address == target.address {
-        subject.and_then(|subject| target.rules.get(&subject)).cloned().unwrap_or_default()
+        subject.and_then(|subject| target.table.rules.get(&subject)).cloned().unwrap_or_default()
     } else {
         let Some(table) = store.table_of(log.address)? else { return Ok(true) };
         store.records().rule(table, subject)?

@@ -46,6 +46,16 @@ impl<'a> Permission<'a> {
         Ok(decision)
     }
 
+    /// Whether the asker could set the rules of `contract`.
+    pub(super) fn may_manage(&self, contract: Address) -> Result<bool, StateError> {
+        for viewer in &self.viewers {
+            if self.is_manager(viewer, contract)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn is_manager(&self, viewer: &Viewer, contract: Address) -> Result<bool, StateError> {
         let management = self.reader.store.records().management(contract)?;
         let mut principals = viewer.account.map(Principal::from).into_iter().chain([viewer.actor.into()]);

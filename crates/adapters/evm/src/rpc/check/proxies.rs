@@ -8,8 +8,10 @@ use super::accounts::HOLDER;
 use super::calls;
 use super::report::{Finding, Kind, Report};
 use super::runner::{Plants, Runner, Stop};
+use super::target::Target;
 use crate::access_rules::table::Principal;
 use crate::formats::abi;
+use crate::rpc::advice;
 use crate::rpc::error::RpcError;
 use crate::rpc::json::Json;
 use crate::rpc::logs;
@@ -30,31 +32,34 @@ struct Emitter {
     address: AddressParam,
 }
 
-pub(super) fn check(runner: &mut Runner<'_>, report: &mut Report) -> Result<(), Stop> {
+pub(super) fn check(runner: &mut Runner<'_>, target: &Target, report: &mut Report) -> Result<(), Stop> {
     let is_marked = is_marked_as_implementation(runner)?;
     // The search comes last, because on a busy network it may use up what the batch may read.
     let emitters = match recent_upgrades(runner.reader, runner.contract) {
         Ok(emitters) => emitters,
         Err(error) if error.is_limit() => {
-            report
-                .unchecked
-                .push("whether a proxy uses this contract: the recent blocks are too large to search".into());
+            // Other actors decide how large the blocks are, and must not be able to stop a deployment.
+            let message = "the recent blocks are too large to search for proxies that use this contract";
+            let finding = Finding::new(Kind::Incomplete, "proxies", message, "protect each proxy at its own address");
+            report.add(finding, Some("a proxy has its own rules, on which these have no effect"));
             Vec::new()
         }
         Err(error) => return Err(error.into()),
     };
     let (message, hint) = match unprotected_proxy(runner, &emitters)? {
         Some(proxy) => (
-            format!("it is the implementation behind {proxy}, which has no rules; rules here do not protect a proxy"),
+            format!(
+                "it is the implementation behind {proxy}, which is not protected; rules here do not apply to a proxy"
+            ),
             format!("run synod contract protect on the proxy {proxy}, or on each proxy if that is a beacon"),
         ),
         None if is_marked => (
-            "it is an implementation for proxies; rules here do not protect a proxy".to_owned(),
-            "run synod contract protect and synod contract check on the address of the proxy".to_owned(),
+            "it is an implementation for proxies; rules here do not apply to a proxy".to_owned(),
+            "run synod contract protect on the address of the proxy".to_owned(),
         ),
         None => return Ok(()),
     };
-    report.findings.push(Finding::new(Kind::Implementation, "the contract", message, hint));
+    target.add_general(Finding::new(Kind::Implementation, "the contract", message, hint), report);
     Ok(())
 }
 
@@ -94,7 +99,9 @@ fn unprotected_proxy(runner: &Runner<'_>, emitters: &[Emitter]) -> Result<Option
         return Ok(None);
     }
     for Emitter { address: AddressParam(proxy) } in emitters {
-        if store.records().management(*proxy)?.manager == manager && store.table_of(*proxy)?.is_none() {
+        if store.records().management(*proxy)?.manager == manager
+            && advice::rules_of(runner.reader, *proxy)?.as_ref().is_none_or(advice::is_as_deployed)
+        {
             return Ok(Some(*proxy));
         }
     }

@@ -84,6 +84,8 @@ pub(super) struct Trace {
     pub(super) has_further_reads: bool,
     /// Whether the call of another contract has got [`ZEROS`] because the input names a real account.
     pub(super) is_confined: bool,
+    /// The first contract whose call has got [`ZEROS`] because the asker may not read it.
+    pub(super) unreadable: Option<Address>,
 }
 
 /// What the asker's own calls of parameterless views have returned. `None` if such a call has failed.
@@ -99,9 +101,7 @@ pub(super) struct Recorder<'r, 'a> {
     /// The first slot of a real account that the call was about to use. The frame has stopped there.
     pub(super) real_slot: Option<Slot>,
     pub(super) trace: Trace,
-    /// The contracts whose calls have got [`ZEROS`].
-    pub(super) unreadable: BTreeSet<Address>,
-    /// The first view of such a contract that is missing in the answers.
+    /// The first view of a contract that must not run, and that is missing in the answers.
     pub(super) question: Option<(Address, Selector)>,
     pub(super) error: Option<StateError>,
     /// For each open call frame, the account whose storage it uses, and its [`Read::via`].
@@ -132,7 +132,6 @@ impl<'r, 'a> Recorder<'r, 'a> {
             is_invented,
             real_slot: None,
             trace: Trace::default(),
-            unreadable: BTreeSet::new(),
             question: None,
             error: None,
             frames: Vec::new(),
@@ -173,7 +172,7 @@ impl<'r, 'a> Recorder<'r, 'a> {
         if is_readable {
             self.trace.is_confined = true;
         } else {
-            self.unreadable.insert(inputs.target_address);
+            self.trace.unreadable.get_or_insert(inputs.target_address);
         }
         Some(Bytes::from_static(&ZEROS))
     }

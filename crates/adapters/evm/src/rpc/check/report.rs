@@ -2,15 +2,18 @@
 
 use serde::Serialize;
 
+/// The key under `accept` for the findings that are about no function and no event. Solidity allows no function of this name.
+pub(super) const WHOLE_CONTRACT: &str = "contract()";
+
 /// The result of one request.
 #[derive(Default, Serialize)]
 pub(super) struct Report {
     /// The mistakes. A check with one of them fails.
-    pub(super) findings: Vec<Finding>,
+    findings: Vec<Finding>,
     /// What the preset or the rules accept. Each has a `reason`.
-    pub(super) accepted: Vec<Finding>,
-    /// What the check could not examine, one sentence each.
-    pub(super) unchecked: Vec<String>,
+    accepted: Vec<Finding>,
+    /// The findings of the kind `incomplete`, also the accepted ones, one sentence each.
+    unchecked: Vec<String>,
     /// The contracts whose code the checked contract runs, as a proxy.
     pub(super) implementations: Vec<String>,
     /// The number of functions that the rival has tried.
@@ -32,6 +35,8 @@ pub(super) struct Finding {
     hint: String,
     /// The call that shows it.
     call: Option<ShownCall>,
+    /// The key under `accept` that would accept it. A function whose signature is unknown has none.
+    key: Option<String>,
     /// Why it is accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
@@ -50,7 +55,7 @@ pub(super) enum Kind {
     Implementation,
     /// No rule applies to the contract.
     Unprotected,
-    /// A part of the check has exceeded its limits.
+    /// The check could not try something.
     Incomplete,
 }
 
@@ -65,6 +70,9 @@ pub(super) struct ShownCall {
 impl Report {
     /// Adds a finding, which is accepted if there is a `reason`.
     pub(super) fn add(&mut self, finding: Finding, reason: Option<&str>) {
+        if matches!(finding.kind, Kind::Incomplete) {
+            self.unchecked.push(format!("{}: {}", finding.subject, finding.message));
+        }
         match reason {
             Some(reason) => self.accepted.push(Finding { reason: Some(reason.into()), ..finding }),
             None => self.findings.push(finding),
@@ -74,17 +82,28 @@ impl Report {
 
 impl Finding {
     pub(super) fn new(kind: Kind, subject: &str, message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { kind, subject: subject.into(), message: message.into(), hint: hint.into(), call: None, reason: None }
+        let is_signature = subject.ends_with(')') || subject == "receive";
+        let key = is_signature.then(|| subject.to_owned());
+        Self {
+            kind,
+            subject: subject.into(),
+            message: message.into(),
+            hint: hint.into(),
+            call: None,
+            key,
+            reason: None,
+        }
     }
 
-    pub(super) fn incomplete(subject: &str) -> Self {
+    /// A part of the check has used up its gas, or another of its limits.
+    pub(super) fn exhausted(subject: &str) -> Self {
         let message = "the check has reached its limits before it was done with this";
-        Self::new(
-            Kind::Incomplete,
-            subject,
-            message,
-            "review this part yourself; if it is one function, the rules can then name it under [accept]",
-        )
+        Self::new(Kind::Incomplete, subject, message, "review this part yourself")
+    }
+
+    #[must_use]
+    pub(super) fn about_whole_contract(self) -> Self {
+        Self { key: Some(WHOLE_CONTRACT.into()), ..self }
     }
 
     #[must_use]

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alloy_primitives::{Address, Bytes, Log, Selector, U256};
-use revm::context::result::{ExecutionResult, HaltReason};
-use revm::state::Bytecode;
+use revm::context::result::{ExecutionResult, HaltReason, ResultAndState};
+use revm::state::{Bytecode, EvmState};
 
 use super::accounts::{RIVAL, real_accounts_in};
 use super::permission::Permission;
 use super::recorder::{Answers, Recorder, Slot, Trace};
+use super::target::Target;
 use crate::access_rules::gate::Initiator;
+use crate::access_rules::proposed::Proposed;
 use crate::error::StateError;
 use crate::rpc::call_object::CallObject;
 use crate::rpc::error::RpcError;
@@ -26,9 +28,6 @@ const GUESS_GAS_MAX: u64 = 200_000;
 
 /// The most views of other contracts that one request of a check calls as the asker. Each makes it repeat a call.
 const ANSWERS_MAX: usize = 16;
-
-/// The most contracts that a check names as unreadable, so that its response stays short.
-const UNREADABLE_MAX: usize = 16;
 
 /// The work of watching one instruction, as gas.
 const STEP_GAS: u64 = 10;
@@ -51,6 +50,10 @@ pub(super) struct Run {
     pub(super) output: Bytes,
     pub(super) logs: Vec<Log>,
     pub(super) trace: Trace,
+    /// The slots that the call leaves with another value. Unlike the trace, this omits frames that have reverted.
+    pub(super) changes: Plants,
+    /// The write that the rival has simulated before this call.
+    pub(super) earlier: Option<Box<Run>>,
 }
 
 pub(super) struct Runner<'a> {
@@ -64,8 +67,6 @@ pub(super) struct Runner<'a> {
     /// The current part of the check ends when the batch has only this much gas left.
     gas_floor: u64,
     pub(super) call_count: u64,
-    /// The contracts that calls have reached, and that the asker may not read.
-    pub(super) unreadable: BTreeSet<Address>,
 }
 
 impl<'a> Runner<'a> {
@@ -89,8 +90,21 @@ impl<'a> Runner<'a> {
             blanked: BTreeSet::new(),
             gas_floor: 0,
             call_count: 0,
-            unreadable: BTreeSet::new(),
         })
+    }
+
+    /// Lets inner calls meet the proposed rules of `target`, if the asker could set them. A mere reader could otherwise admit a contract of
+    /// its own, which the code of the checked one may trust.
+    pub(super) fn apply_proposal(&mut self, target: &Target) -> Result<(), RpcError> {
+        if target.is_proposed && self.permission.may_manage(self.contract)? {
+            self.simulation.proposed = Some(Proposed::new(self.reader.store, self.contract, &target.table));
+        }
+        Ok(())
+    }
+
+    /// Whether inner calls meet proposed rules.
+    pub(super) const fn has_proposal(&self) -> bool {
+        self.simulation.proposed.is_some()
     }
 
     /// Begins a part of the check that may use `gas`.
@@ -107,6 +121,24 @@ impl<'a> Runner<'a> {
     /// Calls the contract as the rival.
     pub(super) fn call(&mut self, input: &Bytes, plants: &Plants) -> Result<Run, Stop> {
         self.run(RIVAL, input, plants, CALL_GAS_MAX)
+    }
+
+    /// Makes the call `write` as the rival, and then `input` in the same block, as `eth_simulateV1` would.
+    ///
+    /// The reads of the result are those of both calls, each with its value from before the write.
+    pub(super) fn call_after(&mut self, write: &Bytes, input: &Bytes, plants: &Plants) -> Result<Run, Stop> {
+        // What one call has invented or stored for a real account could lead the other one to that account's data.
+        assert!(real_accounts_in(write).is_empty() && real_accounts_in(input).is_empty());
+        let earlier = self.call(write, plants)?;
+        let mut state = plants.clone();
+        state.extend(&earlier.changes);
+        let mut run = self.call(input, &state)?;
+        let is_known = |slot: Slot| {
+            earlier.changes.contains_key(&slot) || earlier.trace.reads.iter().any(|read| read.slot == slot)
+        };
+        run.trace.reads.retain(|read| !is_known(read.slot));
+        run.trace.reads.extend(&earlier.trace.reads);
+        Ok(Run { earlier: Some(Box::new(earlier)), ..run })
     }
 
     /// Calls the contract as one of the invented accounts, with arguments that may not fit the function.
@@ -154,8 +186,8 @@ impl<'a> Runner<'a> {
             let is_invented = |slot: Slot| plants.contains_key(&slot) || self.blanked.contains(&slot);
             let mut recorder =
                 Recorder::new(self.contract, &self.simulation.tx.data, &self.permission, &self.answers, &is_invented);
-            let result = self.simulation.view(Some(&mut recorder))?;
-            let Recorder { trace, unreadable, question, real_slot, error, .. } = recorder;
+            let ResultAndState { result, state } = self.simulation.view_with_state(Some(&mut recorder))?;
+            let Recorder { trace, question, real_slot, error, .. } = recorder;
             self.call_count += 1;
             self.reader.spend_gas(STEP_GAS * trace.step_count);
             if let Some(error) = error {
@@ -170,8 +202,6 @@ impl<'a> Runner<'a> {
                 self.answers.insert(question, self.ask(question)?);
                 continue;
             }
-            let room = UNREADABLE_MAX - self.unreadable.len();
-            self.unreadable.extend(unreadable.into_iter().take(room));
             let is_success = result.is_success();
             let logs = if is_success { result.logs().to_vec() } else { Vec::new() };
             let is_out_of_gas = matches!(result, ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), .. });
@@ -181,6 +211,8 @@ impl<'a> Runner<'a> {
                 output: result.into_output().unwrap_or_default(),
                 logs,
                 trace,
+                changes: changed_slots(&state),
+                earlier: None,
             });
         }
     }
@@ -193,6 +225,16 @@ impl<'a> Runner<'a> {
         let result = simulation.view(None)?;
         Ok(if result.is_success() { result.into_output() } else { None })
     }
+}
+
+fn changed_slots(state: &EvmState) -> Plants {
+    let mut changes = Plants::new();
+    for (contract, account) in state {
+        for (index, slot) in account.changed_storage_slots() {
+            changes.insert(Slot { contract: *contract, index: *index }, slot.present_value());
+        }
+    }
+    changes
 }
 
 impl From<RpcError> for Stop {

@@ -6,7 +6,10 @@ use std::collections::BTreeSet;
 
 use alloy_primitives::{Address, B256, Bytes, Selector, U256};
 
-use super::accounts::{BYSTANDER, HOLDER, RIVAL};
+use super::accounts::{BYSTANDER, HOLDER, RIVAL, real_accounts_in};
+use super::calls::Call;
+use super::interface::Interface;
+use super::progress::Stage;
 use super::recorder::{Read, Slot};
 use super::runner::{Plants, Run, Runner, Stop};
 use super::secrets::{Field, Secrets};
@@ -30,8 +33,12 @@ const PATTERN: [u8; 32] = *b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdef";
 #[derive(Default)]
 pub(super) struct Survey {
     pub(super) secrets: Secrets,
-    /// The functions in the code.
+    /// The functions that the code, the ABI or the rules show.
     pub(super) selectors: BTreeSet<Selector>,
+    /// Whether the contract may have functions that are not among them.
+    pub(super) lacks_functions: bool,
+    /// For each function that writes, one call that the rival can simulate.
+    pub(super) writes: Vec<Write>,
     /// The contracts to which a proxy delegates its calls.
     pub(super) implementations: BTreeSet<Address>,
     /// The code of the contract, and that of its implementations.
@@ -40,29 +47,42 @@ pub(super) struct Survey {
     pub(super) events: BTreeSet<Subject>,
 }
 
+/// A call that changes the state, in the stage in which it succeeds.
+pub(super) struct Write {
+    pub(super) call: Call,
+    pub(super) stage: Stage,
+}
+
 impl Survey {
     /// Surveys the contract. If the gas ends first, the survey keeps what it has learnt.
-    pub(super) fn complete(&mut self, runner: &mut Runner<'_>, target: &Target) -> Result<(), Stop> {
-        self.find_code(runner, target)?;
+    pub(super) fn complete(
+        &mut self,
+        runner: &mut Runner<'_>,
+        target: &Target,
+        interface: &Interface,
+    ) -> Result<(), Stop> {
+        self.find_code(runner, target, interface)?;
+        self.find_selectors(runner, target, interface)?;
         for selector in self.selectors.clone() {
             self.find_fields(runner, selector, target.is_open(Subject::Function(selector.0)))?;
         }
         // Whatever the rules say about this view, an ordinary holder has a balance.
         let balance_of = calls::with_words(abi::selector("balanceOf(address)"), &[RIVAL.into_word()]);
         self.note_holdings(&runner.guess(RIVAL, &balance_of, &Plants::new())?);
-        let functions = || target.functions.iter().filter(|function| function.admits_rivals());
-        for function in functions().filter(|function| !function.rule.parties.is_empty()) {
+        for function in target.played.iter().filter(|function| !function.rule.parties.is_empty()) {
             for call in calls::of(runner, function)?.unwrap_or_default() {
                 self.note_holdings(&runner.call(&call.input, &Plants::new())?);
             }
         }
-        functions().try_for_each(|function| self.find_changes(runner, function))
+        target.played.iter().try_for_each(|function| self.find_changes(runner, function))
     }
 
-    fn find_code(&mut self, runner: &mut Runner<'_>, target: &Target) -> Result<(), Stop> {
+    fn find_code(&mut self, runner: &mut Runner<'_>, target: &Target, interface: &Interface) -> Result<(), Stop> {
         // A diamond has other code for each selector. The first selector serves rules that list no function.
         let listed = target.functions.iter().map(|function| function.subject.selector());
-        for selector in [abi::selector("name()")].into_iter().chain(listed) {
+        let mut selectors = interface.declared.clone();
+        selectors.extend(listed.chain([abi::selector("name()")]));
+        for selector in selectors {
             let run = runner.guess(HOLDER, &calls::with_words(selector, &[]), &Plants::new())?;
             for call in &run.trace.calls {
                 let is_forwarded = call.is_delegated && call.caller == HOLDER && call.selector() == Some(selector);
@@ -72,11 +92,43 @@ impl Survey {
             }
         }
         for account in [&target.address].into_iter().chain(&self.implementations) {
-            let code = runner.code(*account)?;
-            self.selectors.extend(code::selectors(&code));
-            self.codes.push(code);
+            self.codes.push(runner.code(*account)?);
         }
         Ok(())
+    }
+
+    /// Most code compares its input with each selector. Vyper's builds for size keep them in a table, where only known ones can be found.
+    fn find_selectors(&mut self, runner: &Runner<'_>, target: &Target, interface: &Interface) -> Result<(), Stop> {
+        self.selectors = self.codes.iter().flat_map(|code| code::selectors(code)).collect();
+        for selector in &interface.declared {
+            if self.is_in_code(runner, *selector)? {
+                self.selectors.insert(*selector);
+            }
+        }
+        let mut listed = BTreeSet::new();
+        for function in target.functions.iter().filter(|function| !function.is_for_admins()) {
+            if let Subject::Function(selector) = function.subject
+                && self.is_in_code(runner, selector.into())?
+            {
+                listed.insert(selector.into());
+            }
+        }
+        // If neither the code nor the ABI shows any function of the rules, they do not show the others either.
+        self.lacks_functions = if listed.is_empty() {
+            self.selectors.is_empty() && target.functions.iter().any(|function| function.subject != Subject::Receive)
+        } else {
+            self.selectors.is_disjoint(&listed)
+        };
+        self.selectors.extend(listed);
+        Ok(())
+    }
+
+    fn is_in_code(&self, runner: &Runner<'_>, selector: Selector) -> Result<bool, Stop> {
+        if self.selectors.contains(&selector) {
+            return Ok(true);
+        }
+        runner.spend(self.codes.iter().map(|code| code.len() as u64).sum())?;
+        Ok(self.codes.iter().any(|code| code::has_constant(code, selector.as_slice())))
     }
 
     /// Finds the fields that a function returns, if it is a view. Its signature is unknown, so this guesses its arguments.
@@ -119,26 +171,36 @@ impl Survey {
         }
     }
 
-    /// Notes what an ordinary call of `function` changes. Other holders make the same calls, so that is their data too.
+    /// Notes what an ordinary call of `function` changes. Other callers make the same calls, so that is their data too.
     fn find_changes(&mut self, runner: &mut Runner<'_>, function: &Function) -> Result<(), Stop> {
-        let Some(call) = calls::of(runner, function)?.unwrap_or_default().into_iter().next() else { return Ok(()) };
-        let first = progress::begin(runner, &call.input)?;
-        let last = progress::advance(runner, &self.secrets, function, &call.input, &first)?.unwrap_or(first);
-        self.events.extend(&last.run.trace.events);
-        if !last.run.is_success {
-            return Ok(());
-        }
-        // If a plain transfer needs an entry in a list of admitted accounts, every holder has one.
-        let own =
-            last.run.trace.reads.iter().filter(|read| read.keys.is_rivals() && last.plants.contains_key(&read.slot));
-        self.secrets.holdings.extend(own.map(|read| read.slot));
-        for (slot, write) in &last.run.trace.writes {
-            // A lock against reentrancy is set and then cleared.
-            if slot.contract == runner.contract && !write.is_repeated {
-                self.secrets.changed.insert(*slot);
+        for call in calls::of(runner, function)?.unwrap_or_default().into_iter().filter(|call| call.is_ordinary) {
+            let first = progress::begin(runner, &call.input)?;
+            let stage = progress::advance(runner, &self.secrets, function, &call.input, &first)?.unwrap_or(first);
+            self.events.extend(&stage.run.trace.events);
+            if !stage.run.is_success {
+                continue;
+            }
+            self.note_changes(runner.contract, &stage);
+            if !stage.run.changes.is_empty() {
+                if real_accounts_in(&call.input).is_empty() {
+                    self.writes.push(Write { call, stage });
+                }
+                break;
             }
         }
         Ok(())
+    }
+
+    fn note_changes(&mut self, contract: Address, Stage { run, plants, .. }: &Stage) {
+        // If a plain transfer needs an entry in a list of admitted accounts, every holder has one.
+        let own = run.trace.reads.iter().filter(|read| read.keys.is_rivals() && plants.contains_key(&read.slot));
+        self.secrets.holdings.extend(own.map(|read| read.slot));
+        for (slot, write) in &run.trace.writes {
+            // A lock against reentrancy is set and then cleared.
+            if slot.contract == contract && !write.is_repeated {
+                self.secrets.changed.insert(*slot);
+            }
+        }
     }
 }
 

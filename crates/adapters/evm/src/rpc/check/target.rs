@@ -5,35 +5,45 @@ use std::collections::BTreeMap;
 use alloy_primitives::Address;
 use serde_json::value::RawValue;
 
+use super::report::{Finding, Report, WHOLE_CONTRACT};
 use crate::access::managers::{COMPILATION_BYTE_GAS, COMPILATION_GAS};
 use crate::access_rules::Rules;
 use crate::access_rules::records::Options;
 use crate::access_rules::signature::{Parameter, Signature};
-use crate::access_rules::table::{Rule, Subject};
-use crate::rpc::advice;
+use crate::access_rules::table::{Principal, Rule, Subject, Table};
+use crate::formats::abi;
+use crate::rpc::advice::{self, ADMIN_FUNCTIONS};
 use crate::rpc::error::RpcError;
 use crate::rpc::reader::Reader;
+use crate::rpc::upgrades::TRANSFER_OWNERSHIP;
 
 /// A contract with its rules: those in force, or proposed ones.
 pub(super) struct Target {
     pub(super) address: Address,
     pub(super) is_proposed: bool,
+    /// Whether the rules are still those with which the contract has started closed.
+    pub(super) is_as_deployed: bool,
     pub(super) has_constant_gas: bool,
     pub(super) preset: Option<String>,
     pub(super) functions: Vec<Function>,
+    /// The functions that the rival tries: as any account, and then in the place of their listed callers.
+    pub(super) played: Vec<Function>,
     /// The signatures of the listed events.
     pub(super) events: BTreeMap<Subject, String>,
-    pub(super) rules: BTreeMap<Subject, Rule>,
+    pub(super) table: Table,
     /// The manager's reasons for accepting findings.
     reasons: BTreeMap<Subject, String>,
 }
 
 /// A function that the rules list.
+#[derive(Clone)]
 pub(super) struct Function {
     pub(super) subject: Subject,
     pub(super) signature: String,
     pub(super) parameters: Vec<Parameter>,
     pub(super) rule: Rule,
+    /// The addresses and actors whose place the rival takes. It is empty if the rival calls as any account.
+    pub(super) listed_callers: Vec<Principal>,
 }
 
 impl Target {
@@ -52,6 +62,7 @@ impl Target {
             None => advice::rules_of(reader, address)?,
         };
         let Some(mut rules) = rules else { return Ok(None) };
+        let is_as_deployed = advice::is_as_deployed(&rules);
         // The rules contain the entries of their preset as it was in their revision.
         let preset = rules.preset.take();
         let table = rules.compile()?;
@@ -67,18 +78,29 @@ impl Target {
             // Only `receive` is no signature.
             let parameters = Signature::parse(signature).map(|parsed| parsed.parameters).unwrap_or_default();
             let rule = table.rules[&subject].clone();
-            functions.push(Function { subject, signature: signature.to_owned(), parameters, rule });
+            functions.push(Function {
+                subject,
+                signature: signature.to_owned(),
+                parameters,
+                rule,
+                listed_callers: Vec::new(),
+            });
         }
+        let as_any_account = functions.iter().filter(|function| function.admits_rivals()).cloned();
+        let as_listed_caller = functions.iter().filter_map(|function| function.for_listed_callers(address, &table));
+        let played = as_any_account.chain(as_listed_caller).collect();
         let reasons = rules.accepted_subjects()?.into_iter().map(|(subject, reason)| (subject, reason.to_owned()));
         let is_proposed = proposed.is_some();
         Ok(Some(Self {
             address,
             is_proposed,
+            is_as_deployed,
             has_constant_gas: options.has_constant_gas,
             preset,
             functions,
+            played,
             events,
-            rules: table.rules,
+            table,
             reasons: reasons.collect(),
         }))
     }
@@ -88,8 +110,19 @@ impl Target {
         self.reasons.get(&subject).map(String::as_str)
     }
 
+    /// Reports a finding that is about no function and no event.
+    pub(super) fn add_general(&self, finding: Finding, report: &mut Report) {
+        report.add(finding.about_whole_contract(), self.reason(Subject::Function(abi::selector(WHOLE_CONTRACT).0)));
+    }
+
     pub(super) fn is_open(&self, subject: Subject) -> bool {
-        self.rules.get(&subject).is_some_and(|rule| rule.admits_everyone)
+        self.table.rules.get(&subject).is_some_and(|rule| rule.admits_everyone)
+    }
+
+    /// Whether the entry of `subject` lists each of the `callers`, so that they may pass any arguments.
+    pub(super) fn lists(&self, subject: Subject, callers: &[Principal]) -> bool {
+        let Some(rule) = self.table.rules.get(&subject) else { return false };
+        callers.iter().all(|caller| rule.principals.contains(caller))
     }
 }
 
@@ -97,6 +130,23 @@ impl Function {
     /// Whether any account may call it, at least by naming itself in an argument.
     pub(super) fn admits_rivals(&self) -> bool {
         self.rule.admits_everyone || !self.rule.parties.is_empty()
+    }
+
+    /// Whether it is one of the functions with which an admin controls a proxy.
+    pub(super) fn is_for_admins(&self) -> bool {
+        let mut signatures = ADMIN_FUNCTIONS.into_iter().chain([TRANSFER_OWNERSHIP]);
+        signatures.any(|signature| abi::selector(signature) == self.subject.selector())
+    }
+
+    /// The function as its listed callers may use it. `None` if they have no more rights than any account, or if all are readers.
+    fn for_listed_callers(&self, contract: Address, table: &Table) -> Option<Self> {
+        let is_reader = |caller: &Principal| *caller == contract.into() || table.readers.principals.contains(caller);
+        let listed_callers: Vec<_> = self.rule.principals.iter().copied().filter(|caller| !is_reader(caller)).collect();
+        if self.rule.admits_everyone || listed_callers.is_empty() {
+            return None;
+        }
+        let rule = Rule { admits_everyone: true, parties: Vec::new(), ..self.rule.clone() };
+        Some(Self { rule, listed_callers, ..self.clone() })
     }
 
     pub(super) fn name(&self) -> &str {

@@ -99,6 +99,7 @@ fn bad_parameters_are_refused_and_change_nothing() {
         ("access_setManager", json!([desk, "north"]), "neither an address nor"),
         ("access_setManager", json!([desk, Address::ZERO]), "the zero address"),
         ("access_prepareRules", json!([address(HOLDER), {}]), "is not a contract"),
+        ("access_prepareRules", json!([desk, {}, "merge"]), "the mode is"),
     ];
     for (rules, reason) in [
         (Value::Null, ""),
@@ -120,19 +121,4 @@ fn bad_parameters_are_refused_and_change_nothing() {
     }
     assert_eq!(world.rpc(&org(RIVAL), "access_setRules", json!([desk, "none"]))["error"]["code"], UNAUTHORIZED);
     assert_eq!(world.rules(desk), before);
-}
-
-#[test]
-fn warnings_name_a_wrong_or_a_forgotten_preset() {
-    let mut world = new_world();
-    let token = world.deploy(token::creation_code());
-    for (rules, expected) in [
-        (json!({"readers": [address(READER)]}), "only readers can then call transfer(address,uint256)"),
-        (json!({"preset": "erc721"}), "the preset erc721 may be the wrong one"),
-    ] {
-        let prepared = world.result(&org(ADMIN), "access_prepareRules", json!([token, rules]));
-        assert_contains(&prepared["warnings"].to_string(), expected);
-    }
-    let prepared = world.result(&org(ADMIN), "access_prepareRules", json!([token, {"preset": "erc20"}]));
-    assert!(!prepared["warnings"].to_string().contains("the preset"), "{prepared}");
 }

@@ -84,20 +84,6 @@ fn allowing_an_open_contract_brings_a_warning() {
     assert_contains(&warnings, &format!("the allowed caller {forwarder} is a contract without access rules"));
 }
 
-#[test]
-fn opening_an_event_of_the_preset_brings_a_warning() {
-    let mut world = new_world();
-    let desk = world.desk();
-    let transfer = "Transfer(address indexed sender, address indexed receiver, uint256)";
-    for (event, reader, is_warned) in
-        [(transfer, "everyone", true), (transfer, "sender", false), ("Halted()", "everyone", false)]
-    {
-        let rules = json!({"preset": "erc20", "events": {event: [reader]}});
-        let warnings = world.result(&org(ADMIN), "access_prepareRules", json!([desk, rules]))["warnings"].to_string();
-        assert_eq!(warnings.contains("everyone can read the event"), is_warned, "{warnings}");
-    }
-}
-
 /// The SDK of Safe would decode any revert data as an estimate.
 #[test]
 fn the_refusal_of_a_safes_preview_has_no_revert_data() {

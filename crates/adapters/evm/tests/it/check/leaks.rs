@@ -31,7 +31,7 @@ fn ten_forms_of_leak_are_found_in_an_empty_token() {
     for (signature, words) in TEN_LEAKS {
         let finding = report.about(signature.split('(').next().unwrap());
         assert_says(finding, "message", words);
-        assert_says(finding, "hint", "[accept]");
+        assert_eq!(finding["key"], signature);
     }
     assert_eq!(report.about("votingPower")["call"]["text"], "votingPower(holder)");
 
@@ -39,15 +39,20 @@ fn ten_forms_of_leak_are_found_in_an_empty_token() {
     check(&mut chain, token).assert_finds(&[]);
 }
 
-/// The manual names these limits: a particular argument, a variable without a view, and a sequence of calls.
+/// The manual names these limits: a particular argument, and a variable without a view.
 #[test]
-fn three_of_six_harder_leaks_are_missed() {
-    let found = ["supplyInThousands()", "isRicher(address, address)", "sumOf(address[])"];
-    let missed = ["withPassword(address, uint256)", "meetsReserve(uint256)", "watchedBalance()"];
+fn two_of_six_harder_leaks_are_missed() {
+    let found = ["supplyInThousands()", "isRicher(address, address)", "sumOf(address[])", "watchedBalance()"];
+    let missed = ["withPassword(address, uint256)", "meetsReserve(uint256)"];
     let mut chain = new_chain();
     let rules = erc20_with_open(&[&found[..], &missed, &["watch(address)"]].concat());
     let token = protected(&mut chain, "HardLeaks", &[], &rules);
-    check(&mut chain, token).assert_finds(&["leak isRicher", "leak sumOf", "leak supplyInThousands"]);
+    check(&mut chain, token).assert_finds(&[
+        "leak isRicher",
+        "leak sumOf",
+        "leak supplyInThousands",
+        "leak watchedBalance",
+    ]);
 }
 
 #[test]
@@ -69,6 +74,32 @@ fn a_view_that_is_opened_on_purpose_is_no_leak() {
     let mut chain = new_chain();
     let token = protected(&mut chain, "HardLeaks", &[], &erc20_with_open(&["totalSupply()", "supplyInThousands()"]));
     check(&mut chain, token).assert_finds(&[]);
+}
+
+#[test]
+fn a_table_of_selectors_needs_the_abi() {
+    let mut chain = new_chain();
+    let auction = protected(&mut chain, "Tabled", &[], &json!({"functions": {"wouldWin(uint256)": ["everyone"]}}));
+    let foreign = json!([{"type": "function", "name": "name"}]);
+    for abi in [Value::Null, foreign] {
+        check_as(&mut chain, ISSUER, auction, json!({"abi": abi})).assert_finds(&["incomplete the contract's views"]);
+    }
+    let abi = json!([
+        {"type": "function", "name": "reservePrice"},
+        {"type": "function", "name": "wouldWin", "inputs": [{"type": "uint256"}]},
+    ]);
+    let report = check_as(&mut chain, ISSUER, auction, json!({"abi": abi}));
+    report.assert_finds(&["leak wouldWin"]);
+    assert_says(report.about("wouldWin"), "message", "what reservePrice() returns");
+}
+
+#[test]
+fn opening_an_event_of_the_preset_is_a_leak() {
+    let mut chain = new_chain();
+    let mut rules = erc20_with_open(&[]);
+    rules["events"] = json!({"Transfer(address indexed, address indexed, uint256)": ["everyone"]});
+    let token = protected(&mut chain, "Share", &[], &rules);
+    check(&mut chain, token).assert_finds(&["leak Transfer"]);
 }
 
 #[test]

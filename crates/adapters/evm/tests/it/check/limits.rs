@@ -30,7 +30,7 @@ fn a_function_that_always_runs_out_of_gas_does_not_pass() {
     let contract = chain.result(ISSUER, "eth_getTransactionReceipt", &json!([hash]))["contractAddress"].take();
     let contract = serde_json::from_value(contract).unwrap();
     let report = check_as(&mut chain, ISSUER, contract, json!({"rules": {"functions": {"burn()": ["everyone"]}}}));
-    report.assert_finds(&["incomplete burn"]);
+    report.assert_finds(&["incomplete burn", "incomplete the contract's views"]);
     assert!(report.responses[0]["unchecked"].to_string().contains("no list of functions"), "{report:#?}");
 }
 

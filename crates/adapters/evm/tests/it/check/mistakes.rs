@@ -147,5 +147,5 @@ fn an_inner_call_that_rules_refuse_blocks_holders() {
     let vault = protected(&mut chain, "ShareVault", &arguments![cash], &vault_rules());
     let report = check(&mut chain, vault);
     report.assert_finds(&["blocked deposit"]);
-    assert_says(report.about("deposit"), "hint", &format!("protect {cash} --add --reader {vault}"));
+    assert_says(report.about("deposit"), "hint", &format!("protect {cash} --reader {vault}"));
 }

@@ -1,8 +1,10 @@
 //! `access_checkRules` against published contracts, and against those of `tests/tools/securities/Mistakes.sol`.
 
+mod callers;
 mod leaks;
 mod limits;
 mod mistakes;
+mod preparation;
 mod presets;
 mod rights;
 

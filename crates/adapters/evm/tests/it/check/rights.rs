@@ -56,7 +56,7 @@ fn a_check_shows_nothing_of_a_contract_that_is_hidden() {
         chain.protect(ISSUER, token, &json!({"preset": "erc20", "readers": [ISSUER.id(), spy]}));
         mint(&mut chain, token, PARTNER, balance);
         let hidden = check_as(&mut chain, RIVAL, spy, json!({}));
-        hidden.assert_finds(&[]);
+        hidden.assert_finds(&["incomplete relay", "incomplete signal"]);
         assert!(hidden.responses[0]["unchecked"].to_string().contains(&token.to_string()), "{hidden:#?}");
 
         // Equal responses would prove nothing if the spy did not work for a reader of the token.
