@@ -88,7 +88,7 @@ export type Expiry = Date | number | bigint;
 
 /** Who may call the functions of a contract, and read its events. What is not listed is only for the readers. */
 export interface Rules {
-  /** `erc20`, `erc721`, `erc1155`, `erc3643`, `safe` or `entry_point`. An entry below replaces the preset's entry for the same function or event. */
+  /** `erc20`, `erc721`, `erc1155`, `erc3643`, `safe` or `entry_point`. `protect` recognises the standard without it. */
   preset?: string;
   /** They may call every function and read every event. */
   readers?: Principal[];
@@ -102,17 +102,21 @@ export interface Rules {
    * `{ "Paid(address indexed payer, address payee)": ["payer", "payee"] }`.
    */
   events?: Record<string, string[]>;
-  /** The functions and events whose findings `check` only lists, each with the reason. It needs revision 4 of Ethereum. */
+  /** The functions and events whose findings do no harm, each with the reason. It needs revision 4 of Ethereum. */
   accept?: Record<string, string>;
+  /** What the contracts are that this one creates: public, or open to further callers and readers if no organisation manages them. */
+  created?: "public" | Rules;
 }
 
-export interface ProtectOptions {
+export interface PrepareOptions {
+  /** Discards the rules in force. The gateway's organisation then is a reader only if the new rules name it. */
+  replace?: boolean;
   /** Accepts functions and events that the contract's code lacks, for example those of a later upgrade. Most are misspelt. */
   allowMissing?: boolean;
-  /**
-   * Gets each warning of `protect`, in place of `console.warn`. `protect` also warns if it has replaced other rules.
-   * The rules are already stored by then. To decide beforehand, read the `warnings` that `prepareRules` returns.
-   */
+}
+
+export interface ProtectOptions extends PrepareOptions, Pick<CheckOptions, "abi"> {
+  /** Gets each warning of `protect`, in place of `console.warn`. The rules are already stored by then. */
   onWarning?: (warning: string) => void;
 }
 
@@ -143,6 +147,8 @@ export interface Finding {
   hint: string;
   /** The call that shows it. Its accounts are invented, and the check has planted their funds. */
   call: { text: string; from: Hex; data: Hex } | null;
+  /** The key under `accept` that would accept it. */
+  key: string | null;
   /** Why the preset or the rules accept it. */
   reason?: string;
 }
@@ -151,7 +157,7 @@ export interface Finding {
 export interface CheckReport {
   findings: Finding[];
   accepted: Finding[];
-  /** What the check could not examine, one sentence each. */
+  /** The findings of the kind `incomplete`, also the accepted ones, one sentence each. */
   unchecked: string[];
   /** The contracts whose code a proxy runs. */
   implementations: Hex[];
@@ -169,8 +175,17 @@ export class CheckError extends Error {
 export interface Protection {
   /** `null` if the contract has no rules. */
   rules: Rules | null;
-  /** Whether the rules are attached to this contract, or to all contracts with its code. */
-  source: "contract" | "code" | null;
+  /**
+   * Whether the rules were set for this contract, are those with which it has started closed, or apply to all contracts with its code.
+   * With `hidden views`, the contract takes all transactions, but answers only the views that the rules list.
+   */
+  source: "contract" | "deployment" | "hidden views" | "code" | null;
+  /** Whether each new contract of the instance starts closed. */
+  closesContracts: boolean;
+  /** Whether the contract can create contracts that would start closed. */
+  isFactory: boolean;
+  /** Whether the contracts that it creates are public. */
+  createsPublicContracts: boolean;
   /** A principal, or `none` if only a vote can change the rules. */
   manager: string;
   /** Whether members have set the rules by vote. The manager then cannot change them. */
@@ -251,27 +266,33 @@ export function signLogQuery(url: string, signer: Signer, query: LogQuery, optio
 export function signReadProof(url: string, signer: Signer, contract: string, options?: LifetimeOptions): Promise<ReadProof>;
 
 /**
- * Checks `rules` as `prepareRules` does, and replaces the rules of `contract` with them. The gateway's organisation must be the
- * manager, as it is for the contracts that it has deployed.
+ * Adds `rules` to those of `contract`, as `synod contract protect` does. A standard token needs no `rules`. The gateway's organisation
+ * must be the manager, as it is for the contracts that it has deployed.
  *
- * This prints warnings, but looks for no leak, and also succeeds on a transparent network. So also call `check`.
+ * It runs `check` first. If that has a finding, or the network is transparent, it throws a `CheckError` and stores nothing.
  */
-export function protect(gateway: Gateway, contract: string, rules: Rules, options?: ProtectOptions): Promise<PreparedRules>;
+export function protect(gateway: Gateway, contract: string, rules?: Rules, options?: ProtectOptions): Promise<PreparedRules>;
 
-/** Expands `rules` for `contract`, and changes nothing. Throws if they are invalid, or name something that the code lacks. */
-export function prepareRules(gateway: Gateway, contract: string, rules: Rules, options?: Omit<ProtectOptions, "onWarning">): Promise<PreparedRules>;
+/** Returns the rules that `protect` would check, and changes nothing. Throws if they are invalid, or name something that the code lacks. */
+export function prepareRules(gateway: Gateway, contract: string, rules?: Rules, options?: PrepareOptions): Promise<PreparedRules>;
 
 /**
- * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it after `protect`,
- * and after each upgrade. The gateway's organisation or its logged-in account must be a reader or the manager.
+ * Plays the rival against `contract`, as `synod contract check` does, and throws a `CheckError` if there is a finding. Run it after each
+ * upgrade. The gateway's organisation or its logged-in account must be a reader or the manager.
  */
 export function check(gateway: Gateway, contract: string, options?: CheckOptions): Promise<CheckReport>;
 
 /** Returns the rules and the manager of `contract`. Every organisation may ask. */
 export function getRules(gateway: Gateway, contract: string): Promise<Protection>;
 
-/** Removes the rules of `contract`, as its managing organisation. That also opens its earlier events. */
-export function unprotect(gateway: Gateway, contract: string): Promise<void>;
+/**
+ * Makes `contract` public, as its managing organisation. That removes its rules, and also opens its earlier events. If the contract can
+ * create others, `created` must say whether those are public too, or start closed like any other.
+ */
+export function open(gateway: Gateway, contract: string, options?: { created?: "public" | "closed" }): Promise<void>;
+
+/** Another name for `open`. */
+export const unprotect: typeof open;
 
 /** Hands `contract` from the gateway's organisation to another manager. An account manages it through the registry. */
 export function handOver(gateway: Gateway, contract: string, manager: Principal): Promise<void>;

@@ -37,8 +37,6 @@ const KEY_FORMS = [/[0-9a-f]{48}/i, /PRIVATE KEY-----/, /^\s*([a-z]{3,8}\s+){11,
 
 const POSSIBLE_KEY = "a value in place of an actor or an account looks like a private key, so it was not sent";
 
-const RULES_REPLACED = "these rules replace the earlier ones, including all that `synod contract protect --add` has added";
-
 const METHOD_UNKNOWN = -32601;
 
 /** The code of EIP-1193 for a method that a wallet does not support. */
@@ -79,11 +77,14 @@ export class CheckError extends Error {
    * @param {boolean} [isInForce] Whether the report is about the rules in force, and not about proposed ones.
    */
   constructor(contract, report, isInForce = false) {
-    const lines = report.findings.map(({ kind, subject, message, call, hint }) =>
-      `${kind}: ${subject}: ${message}${call ? `\n  call: ${call.text}` : ""}\n  hint: ${hint}`);
-    const hasFaultyRules = isInForce && report.findings.some(({ kind }) => kind !== "unprotected");
-    if (hasFaultyRules) lines.push("The contract has these faults now. With the option `rules`, check examines rules before you store them.");
-    super(`the access rules of ${contract} fail their check\n${lines.join("\n")}`);
+    const lines = report.findings.flatMap(({ kind, subject, message, call, hint, key }) => [
+      `${kind}: ${subject}: ${message}`,
+      ...(call ? [`  call: ${call.text}`] : []),
+      `  hint: ${hint}`,
+      ...(key ? [`  if it does no harm, add to the rules: accept: { "${key}": "REASON" }`] : []),
+    ]);
+    const verdict = isInForce ? `the access rules of ${contract} fail their check` : `the new access rules of ${contract} fail their check, and are not stored`;
+    super(`${verdict}\n${lines.join("\n")}`);
     Object.assign(this, { name: "CheckError", report });
   }
 }
@@ -248,23 +249,27 @@ export async function signReadProof(url, signer, contract, { lifetimeSeconds = L
   return { ...message, ...splitSignature(signature) };
 }
 
+/** @type {typeof import("./index.js").protect} */
 export async function protect(gateway, contract, rules, options) {
   const prepared = await prepareRules(gateway, contract, rules, options);
-  // The earlier rules serve only a warning, and a gateway may forbid its user to read them.
-  const earlier = await getRules(gateway, contract).then((protection) => protection.rules, () => null);
-  await sendChecked(gateway, "access_setRules", [contract, prepared.rules]);
+  if (rules === undefined && Object.keys({ ...prepared.rules.functions, ...prepared.rules.events }).length === 0) {
+    throw new Error(`${contract} follows no standard that has a preset\nhint: pass rules that name who may use it`);
+  }
+  await runCheck(gateway, contract, { abi: options?.abi, rules: prepared.rules });
+  await send(gateway, "access_setRules", [contract, prepared.rules]);
 
   const warn = options?.onWarning ?? ((warning) => console.warn(`Synod: warning about ${contract}: ${warning}`));
-  if (earlier && JSON.stringify(earlier) !== JSON.stringify(prepared.rules)) warn(RULES_REPLACED);
   for (const warning of prepared.warnings) warn(warning);
   return prepared;
 }
 
-export async function prepareRules(gateway, contract, rules, { allowMissing = false } = {}) {
+export async function prepareRules(gateway, contract, rules = {}, { allowMissing = false, replace = false } = {}) {
   if (Array.isArray(rules?.readers) && rules.readers.some((reader) => reader?.getAddress || reader?.address)) {
     throw new TypeError("a reader must be an address or the ID of an actor\nhint: pass the signer's address, and not the signer");
   }
-  const prepared = await sendChecked(gateway, "access_prepareRules", [contract, rules]);
+  const { mode, ...prepared } = await sendChecked(gateway, "access_prepareRules", [contract, rules, replace ? "replace" : "add"]);
+  // Such nodes ignore the mode, so their answer would replace the rules in force.
+  if (!mode) throw new Error("the nodes are older than release 0.4.0\nhint: use the package of their release");
   if (prepared.missing.length > 0 && !allowMissing) {
     const entries = prepared.missing.join("; ");
     throw new Error(`the code of ${contract} lacks these entries: ${entries}\nhint: correct them, or set the option allowMissing`);
@@ -273,8 +278,18 @@ export async function prepareRules(gateway, contract, rules, { allowMissing = fa
 }
 
 /** @type {typeof import("./index.js").check} */
-export async function check(gateway, contract, { abi, rules } = {}) {
-  await checkPrincipals(gateway, [contract, rules]);
+export async function check(gateway, contract, options = {}) {
+  await checkPrincipals(gateway, [contract, options.rules]);
+  return runCheck(gateway, contract, options);
+}
+
+/**
+ * Sends requests until the check is complete. The caller has made sure that the parameters contain no private key.
+ * @param {import("./index.js").Gateway} gateway
+ * @param {string} contract
+ * @param {import("./index.js").CheckOptions} options
+ */
+async function runCheck(gateway, contract, { abi, rules }) {
   // An artifact of Hardhat or Foundry has its ABI under this key.
   const options = { abi: abi?.abi ?? abi, rules };
   const report = { findings: [], accepted: [], unchecked: [], implementations: [], functions: 0 };
@@ -297,9 +312,20 @@ export async function getRules(gateway, contract) {
   return sendChecked(gateway, "access_getRules", [contract]);
 }
 
-export async function unprotect(gateway, contract) {
-  await sendChecked(gateway, "access_setRules", [contract, NONE]);
+export async function open(gateway, contract, { created } = {}) {
+  const hint =
+    'hint: pass { created: "public" } if everyone must read those contracts, such as the pairs of an exchange, ' +
+    'or { created: "closed" } if they have secrets';
+  if (![undefined, "public", "closed"].includes(created)) throw new TypeError(`created has an unknown value\n${hint}`);
+  const { isFactory, closesContracts } = await getRules(gateway, contract);
+  if (isFactory && created === undefined) {
+    throw new Error(`${contract} can create other contracts, and the call does not say what they are\n${hint}`);
+  }
+  // Where no contract starts closed, the created ones are public in any case.
+  await sendChecked(gateway, "access_setRules", [contract, closesContracts && created === "public" ? "public factory" : NONE]);
 }
+
+export const unprotect = open;
 
 export async function handOver(gateway, contract, manager) {
   await sendChecked(gateway, "access_setManager", [contract, manager]);

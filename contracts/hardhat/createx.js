@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 
-const CREATEX = "0xba5ed099633d3b313e4d5f7bdc1305d3c28ba5ed";
+export const CREATEX = "0xba5ed099633d3b313e4d5f7bdc1305d3c28ba5ed";
 
 /** A commit takes milliseconds, but the next read may reach a node that lags. */
 const POLL_MS = 100;

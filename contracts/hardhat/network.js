@@ -2,6 +2,7 @@
 import { walletAccount } from "../provider/logins.js";
 import { Router } from "../provider/router.js";
 import { deployCreateX, isAskingForCreateX } from "./createx.js";
+import { Deployments } from "./deployments.js";
 import { cancelEndAtExit, endAtExit } from "./exit.js";
 import { nameRefusedFunction } from "./refusals.js";
 
@@ -19,6 +20,7 @@ import { nameRefusedFunction } from "./refusals.js";
  * @property {Transport} wallet Lists Hardhat's accounts and signs for them, so the plugin never sees a key.
  * @property {string} root The project's folder.
  * @property {boolean} hasIgnition
+ * @property {ConstructorParameters<typeof Deployments>[0]} synod That key of the configuration.
  * @property {Artifacts} artifacts
  * @property {() => Promise<Keccak>} loadKeccak
  */
@@ -28,12 +30,16 @@ const said = new Set();
 
 export class Network {
   #settings;
+  #deployments;
+  /** @type {Transport | Promise<Transport> | undefined} */
+  #gateway;
   #logins = () => this.router.logins.tokens().map((token) => ({ url: this.router.urlWith(token), headers: this.#settings.headers }));
 
   /** @param {Settings} settings */
   constructor(settings) {
     const { name, url, chainId, headers, connect, wallet } = settings;
     this.#settings = settings;
+    this.#deployments = new Deployments(settings.synod, settings.artifacts, settings.loadKeccak);
     const accounts = () => {
       endAtExit(this.#logins);
       return accountsOf(wallet);
@@ -59,7 +65,7 @@ export class Network {
   async request(call, asConfigured) {
     const { url, connect, root, hasIgnition, artifacts, loadKeccak } = this.#settings;
     try {
-      const result = await this.router.request(call, asConfigured);
+      const result = await this.withDeployments(call, () => this.router.request(call, asConfigured));
       if (result === "0x" && hasIgnition && isAskingForCreateX(call) && (await this.router.isSynod())) {
         return await deployCreateX(await connect(url), root);
       }
@@ -68,6 +74,23 @@ export class Network {
       if (error instanceof Error) await nameRefusedFunction(error, artifacts, loadKeccak);
       throw error;
     }
+  }
+
+  /**
+   * Sends a call, and protects or opens what it deploys. Other chains have no access rules.
+   * @param {Call} call
+   * @param {() => Promise<unknown>} send
+   */
+  async withDeployments({ method }, send) {
+    const isSending = method === "eth_sendTransaction" || method === "eth_sendRawTransaction";
+    const mayDeploy = isSending || method === "eth_getTransactionReceipt";
+    if (!mayDeploy || this.#deployments.isEmpty || !(await this.router.isSynod())) return send();
+    this.#gateway ??= this.#settings.connect(this.#settings.url);
+    const gateway = await this.#gateway;
+    if (isSending) return this.#deployments.send(gateway, send);
+    const receipt = await send();
+    if (receipt) await this.#deployments.noteReceipt(gateway, Object(receipt));
+    return receipt;
   }
 
   /** Ends the logins. */

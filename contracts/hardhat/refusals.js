@@ -3,11 +3,12 @@
 /**
  * @typedef {{ type: string, name?: string, inputs?: Parameter[], stateMutability?: string }} Entry
  * @typedef {{ type: string, components?: Parameter[] }} Parameter
+ * @typedef {{ abi: Entry[], sourceName?: string, contractName?: string, deployedBytecode?: string }} Artifact
  * @typedef {(bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>} Keccak
  *
  * @typedef {object} Artifacts
  * @property {() => Promise<Iterable<string>>} getAllFullyQualifiedNames
- * @property {(name: string) => Promise<{ abi: Entry[] }>} readArtifact
+ * @property {(name: string) => Promise<Artifact>} readArtifact
  */
 
 const REFUSAL = /access rules: 0x[0-9a-f]{40} (?:may not call|has called) (0x[0-9a-f]{8}) of 0x[0-9a-f]{40}(?: with an address that is not listed)?/;

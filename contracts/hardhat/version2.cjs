@@ -5,7 +5,7 @@
  * @typedef {{ method: string, params?: unknown }} Call
  * @typedef {{ request(call: Call): Promise<unknown> }} Provider
  * @typedef {{ url?: string, chainId?: number, httpHeaders: Record<string, string>, timeout: number }} NetworkConfig
- * @typedef {{ networks: Record<string, NetworkConfig>, paths: { root: string, artifacts: string }, ignition?: unknown }} Config
+ * @typedef {{ networks: Record<string, NetworkConfig>, paths: { root: string, artifacts: string }, ignition?: unknown, synod?: object }} Config
  * @typedef {{ network: { name: string, provider: Provider } }} Environment
  */
 
@@ -51,6 +51,7 @@ async function extend(provider, config, name) {
     wallet: environment?.network.name === name ? environment.network.provider : applyProviderWrappers(provider, config.networks[name], []),
     root: config.paths.root,
     hasIgnition: config.ignition !== undefined,
+    synod: config.synod,
     artifacts: new Artifacts(config.paths.artifacts),
     loadKeccak: async () => hardhat("internal/util/keccak").keccak256,
   });

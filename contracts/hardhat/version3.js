@@ -13,7 +13,7 @@ import { Network } from "./network.js";
  * @typedef {{ result: unknown } | { error: { code: number, message: string, data?: unknown } }} Response
  * @typedef {{ type: string, url: { getUrl(): Promise<string> }, httpHeaders: Record<string, string>, timeout: number, from?: string, chainId?: number }} Config
  * @typedef {{ networkName: string, networkConfig: Config, provider: Transport }} Connection
- * @typedef {{ config: { paths: { root: string }, ignition?: unknown }, artifacts: import("./refusals.js").Artifacts }} Context
+ * @typedef {{ config: { paths: { root: string }, ignition?: unknown }, userConfig: { synod?: object }, artifacts: import("./refusals.js").Artifacts }} Context
  */
 
 export default async function createHooks() {
@@ -27,8 +27,7 @@ export default async function createHooks() {
      * @param {(context: Context, connection: Connection, request: Request) => Promise<Response>} next
      */
     async onRequest(context, connection, request, next) {
-      // Hardhat's own handlers complete and sign a transaction.
-      if (connection.networkConfig.type !== "http" || request.method === "eth_sendTransaction") return next(context, connection, request);
+      if (connection.networkConfig.type !== "http") return next(context, connection, request);
       const opening = networks.get(connection) ?? open(context, connection);
       networks.set(connection, opening);
       const network = await opening;
@@ -36,8 +35,11 @@ export default async function createHooks() {
       const isCall = request.method === "eth_call" || request.method === "eth_estimateGas";
       const call = isCall && (await network.router.mayNeedLogin(request.method)) ? await withSender(connection, request) : request;
       const envelope = { jsonrpc: "2.0", id: request.id };
+      const asConfigured = async () => resultOf(await next(context, connection, request));
       try {
-        return { ...envelope, result: await network.request(call, async () => resultOf(await next(context, connection, request))) };
+        // Hardhat's own handlers complete and sign a transaction.
+        if (request.method === "eth_sendTransaction") return { ...envelope, result: await network.withDeployments(call, asConfigured) };
+        return { ...envelope, result: await network.request(call, asConfigured) };
       } catch (error) {
         // Hardhat and other plugins expect an error response as a value.
         const { code, message, data } = Object(error);
@@ -62,7 +64,7 @@ export default async function createHooks() {
  * @param {Context} context
  * @param {Connection} connection
  */
-async function open({ config, artifacts }, { networkName, networkConfig, provider }) {
+async function open({ config, userConfig, artifacts }, { networkName, networkConfig, provider }) {
   const { chainId, httpHeaders: headers, timeout } = networkConfig;
   // Hardhat does not export the class, which brings its timeouts, proxies and errors.
   /** @type {{ create(settings: object): Promise<Transport> }} */
@@ -76,6 +78,7 @@ async function open({ config, artifacts }, { networkName, networkConfig, provide
     wallet: provider,
     root: config.paths.root,
     hasIgnition: config.ignition !== undefined,
+    synod: userConfig.synod,
     artifacts,
     async loadKeccak() {
       const hardhat = createRequire(join(config.paths.root, "package.json")).resolve("hardhat");

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use alloy_primitives::Address;
 use clap::builder::PossibleValuesParser;
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use synod_evm::access_rules::PRESETS;
 
 use super::NetworkArgs;
@@ -15,9 +15,10 @@ use super::evm::instance_name;
 pub enum ContractCommand {
     /// Set who may call each function of a contract, and who may read each event. The contract needs no change.
     ///
-    /// What is not listed is only for the readers. Your organisation must manage the contract, as it usually does if it has deployed it. The
-    /// new rules replace the earlier ones. With --json: {"contract", "rules", "warnings", "txid", "check"}. The command also prints the
-    /// findings of `synod contract check`, but does not fail on them.
+    /// A standard token needs no option. What is not listed is only for the readers. Your organisation must manage the contract, as it
+    /// usually does if it has deployed it. The command adds to the rules in force, and first runs `synod contract check` on the result.
+    ///
+    /// Exit status 1 if there is a finding. The rules in force then stay. With --json: {"contract", "rules", "warnings", "txid", "check"}.
     #[command(after_help = EXAMPLE)]
     Protect(ContractProtectArgs),
     /// Show the access rules of a contract, its manager, and what a rival can see.
@@ -27,17 +28,20 @@ pub enum ContractCommand {
     Show(ContractShowArgs),
     /// Play the rival against a contract, and report the mistakes in its access rules.
     ///
-    /// The nodes try each function that a rival may call, and report those whose answer or gas depends on hidden storage. They also report
-    /// what holders cannot call, events whose `indexed` does not fit, and an implementation that has rules in place of its proxy. The check
-    /// changes nothing. It finds leaks, and cannot prove that there are none. Your organisation must be a reader or the manager.
+    /// The nodes try each function that a rival or a listed caller may call, also after a simulated write. They report those whose answer or
+    /// gas depends on hidden storage, and what they could not try. They also report what holders cannot call, events whose `indexed` does
+    /// not fit, and an implementation that has rules in place of its proxy. The check changes nothing.
+    /// It finds leaks, and cannot prove that there are none. Your organisation must be a reader or the manager.
     ///
     /// Exit status 1 if there is a finding. With --json: {"contract", "ok", "functions", "implementations", "unchecked", "findings" and
-    /// "accepted": [{"kind", "subject", "message", "hint", "call": {"text", "from", "data"}, "reason"}]}.
+    /// "accepted": [{"kind", "subject", "message", "hint", "call": {"text", "from", "data"}, "key", "reason"}]}.
     Check(ContractCheckArgs),
-    /// Remove the access rules of a contract. Its earlier events lose their protection too.
+    /// Make a contract public: every actor may call all its functions, and read all its events, including earlier ones.
     ///
-    /// With --json: {"contract", "txid"}.
-    Unprotect(ContractChangeArgs),
+    /// The command removes the contract's access rules. The contract's own checks and its `canReadEvent` still apply. With --json:
+    /// {"contract", "txid"}.
+    #[command(alias = "unprotect")]
+    Open(ContractOpenArgs),
     /// Make another organisation or an account the manager of a contract's access rules.
     ///
     /// With --json: {"contract", "manager", "txid"}.
@@ -66,7 +70,7 @@ pub struct ContractArgs {
 pub struct ContractProtectArgs {
     #[command(flatten)]
     pub contract: ContractArgs,
-    /// Begin with the rules for this standard.
+    /// The standard of the contract, if the nodes do not recognise it.
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(PRESETS))]
     pub preset: Option<String>,
     /// An address, or the name or ID of an actor, that may call all functions and read all events. Can be repeated.
@@ -81,12 +85,20 @@ pub struct ContractProtectArgs {
     /// as in 'mint(address,uint256)=0x…', may pass any arguments. If the function is a view, that caller can read the data of every account.
     #[arg(long, value_name = "FUNCTION=CALLER")]
     pub allow: Vec<String>,
+    /// A function or an event whose findings do no harm, with the reason. Every actor can read the reason. Can be repeated.
+    #[arg(long, value_name = "SIGNATURE=REASON")]
+    pub accept: Vec<String>,
     /// A TOML file with rules, as `synod contract show --rules` prints one. The other options add to it.
+    ///
+    /// If the rules in force have readers or entries that the file lacks, the command needs --add or --replace.
     #[arg(long, value_name = "FILE")]
     pub rules: Option<PathBuf>,
-    /// Add the readers and the functions to the rules in force.
-    #[arg(long, conflicts_with_all = ["rules", "preset"])]
+    /// Keep what the rules in force have beyond the file of --rules. Without a file, this is the default.
+    #[arg(long)]
     pub add: bool,
+    /// Discard the rules in force. Your organisation then is a reader only if you name it.
+    #[arg(long, conflicts_with = "add")]
+    pub replace: bool,
     /// Accept functions and events that the contract's code does not contain, such as those of a later upgrade.
     #[arg(long)]
     pub allow_missing: bool,
@@ -128,6 +140,25 @@ pub struct ContractChangeArgs {
     pub yes: bool,
 }
 
+/// A contract that becomes public.
+#[derive(Debug, Args)]
+pub struct ContractOpenArgs {
+    #[command(flatten)]
+    pub change: ContractChangeArgs,
+    /// What the contracts are that this one creates from now on. The command needs this option if the contract can create any.
+    #[arg(long, value_name = "STATE")]
+    pub created: Option<CreatedContracts>,
+}
+
+/// How the contracts of a factory start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum CreatedContracts {
+    /// Public, like the pairs of an exchange. Wallets still hide their views.
+    Public,
+    /// Like any other new contract.
+    Closed,
+}
+
 /// A new manager.
 #[derive(Debug, Args)]
 pub struct ContractHandOverArgs {
@@ -149,7 +180,8 @@ fn address(text: &str) -> Result<Address, &'static str> {
 }
 
 const EXAMPLE: &str = r#"Example:
-  synod contract protect $TOKEN --preset erc20 --reader $ISSUER --reader regulator
+  synod contract protect $TOKEN
+  synod contract protect $TOKEN --reader regulator
 
 A rules file:
   preset = "erc20"

@@ -42,11 +42,19 @@ fn the_command_sets_rules_and_refuses_faults() {
 }
 
 #[test]
+fn the_command_fails_under_the_transparent_policy() {
+    let sandbox = Sandbox::with_arguments(&["--policy", "transparent", "--nodes", "1"]);
+    let vault = Vault::deploy(&sandbox);
+    assert_failed(&vault.command("protect", "--reader member-2"), "the policy is transparent");
+    assert_eq!(vault.protection()["rules"], Value::Null);
+}
+
+#[test]
 fn rules_hold_with_cosignatures_and_after_a_restart() {
     let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests=false", "--nodes", "4"]);
     let vault = Vault::deploy(&sandbox);
     vault.write("rules.toml", RULES);
-    vault.command("protect", "--rules rules.toml").succeeded();
+    vault.command("protect", "--rules rules.toml --replace").succeeded();
     wait_until("the first node has the rules", || vault.is_refused(LOCKED_OF).then_some(()));
     let before = vault.protection();
     let address = vault.address;
@@ -63,10 +71,12 @@ fn protects_from_a_windows_file(vault: &Vault<'_>) {
     vault.write("rules.toml", &format!("\u{feff}{}", RULES.replace('\n', "\r\n")));
     let preview = vault.command("protect", "--rules rules.toml --dry-run").succeeded().stdout;
     assert!(preview.contains("would have these rules"), "{preview}");
-    assert_eq!(vault.protection()["rules"], Value::Null);
-    assert!(!vault.is_refused(LOCKED_OF));
+    assert_eq!(vault.protection()["source"], "deployment");
+    assert_failed(&vault.command("protect", ""), "follows no standard");
 
     vault.command("protect", "--rules rules.toml").succeeded();
+    assert!(!vault.is_refused(LOCKED_OF), "the managing organisation stays a reader");
+    vault.command("protect", "--rules rules.toml --replace").succeeded();
     assert!(vault.is_refused(LOCKED_OF));
     let shown = vault.command("show", &as_member(3)).succeeded().stdout;
     for line in
@@ -92,25 +102,28 @@ fn refuses_each_fault_with_its_line(vault: &Vault<'_>) {
 
 fn adds_to_the_rules_and_reads_them_back(vault: &Vault<'_>) {
     assert!(vault.is_refused(LOCK));
-    vault.command("protect", "--add --open 'lock(uint256)' --reader member-3").succeeded();
+    vault.command("protect", "--open 'lock(uint256)' --reader member-3").succeeded();
     assert!(!vault.is_refused(LOCK));
     let added = vault.protection();
     let functions = json!({"lock(uint256)": ["everyone"], "lockedOf(address holder)": ["holder"]});
     assert_eq!(added["rules"]["functions"], functions);
     assert_eq!(added["rules"]["readers"].as_array().unwrap().len(), 2);
 
+    // A file that lacks a right in force could mean either.
+    assert_failed(&vault.command("protect", "--rules rules.toml"), "that the file lacks");
+    vault.command("protect", "--rules rules.toml --add").succeeded();
+    assert_eq!(vault.protection(), added);
+
     vault.write("printed.toml", &vault.command("show", "--rules").succeeded().stdout);
     vault.command("unprotect", "--yes").succeeded();
     assert!(!vault.is_refused(LOCKED_OF));
-    assert_failed(&vault.command("protect", "--add --reader member-3"), "has no rules to add to");
     vault.command("protect", "--rules printed.toml").succeeded();
     assert_eq!(vault.protection(), added);
 }
 
 fn allows_the_account_in_a_parameter(vault: &Vault<'_>) {
     let before = vault.protection();
-    vault.command("protect", "--reader member-2").succeeded();
-    vault.command("protect", "--add --allow 'lockedOf(address holder)=holder'").succeeded();
+    vault.command("protect", "--replace --reader member-2 --allow 'lockedOf(address holder)=holder'").succeeded();
     assert_eq!(vault.protection()["rules"]["functions"], json!({"lockedOf(address holder)": ["holder"]}));
     assert!(vault.is_refused(LOCKED_OF));
 
@@ -127,9 +140,12 @@ fn compares_events_with_the_abi(vault: &Vault<'_>) {
     vault.write("Vault.json", &json!({"abi": [{"type": "event", "name": "Paid", "inputs": inputs}]}).to_string());
     vault.write("events.toml", &format!("{RULES}[events]\n'Paid(address payer, address indexed payee)' = ['payee']"));
     let has_finding = |options: &str| {
-        let arguments = format!("--rules events.toml --allow-missing --dry-run --json {options}");
-        let findings = vault.command("protect", &arguments).succeeded().json()["check"]["findings"].take();
-        findings.as_array().unwrap().iter().any(|finding| finding["kind"] == "indexed")
+        let arguments = format!("--rules events.toml --add --allow-missing --dry-run --json {options}");
+        let finished = vault.command("protect", &arguments);
+        let result: Value = serde_json::from_str(&finished.stdout).unwrap();
+        let has_finding = result["check"]["findings"][0]["kind"] == "indexed";
+        assert_eq!(finished.status, has_finding.into(), "{finished:?}");
+        has_finding
     };
     assert!(!has_finding(""));
     assert!(has_finding("--abi Vault.json"));
@@ -170,7 +186,7 @@ fn obeys_only_the_manager(vault: &Vault<'_>) {
 const LOCKED_OF: &str = "a5f1e282";
 const LOCK: &str = "dd467064";
 
-/// A contract whose code pushes both selectors and stops. The sandbox's participant has deployed it, and so manages it.
+/// A contract whose code compares both selectors and stops. The sandbox's participant has deployed it, and so manages it.
 struct Vault<'a> {
     sandbox: &'a Sandbox,
     address: String,
@@ -178,10 +194,10 @@ struct Vault<'a> {
 
 impl<'a> Vault<'a> {
     fn deploy(sandbox: &'a Sandbox) -> Self {
-        // The constructor returns the 11 bytes that follow it.
-        let code = format!("600b8060095f395ff363{LOCKED_OF}63{LOCK}00");
+        // The constructor returns the 14 bytes that follow it.
+        let code = format!("600e8060095f395ff35f63{LOCKED_OF}1463{LOCK}1400");
         // A creation on chain 1337, with 200,000 gas. Its signature is of no known key: r and s are 1.
-        let transaction = format!("0xe2808083030d40808094{code}820a950101");
+        let transaction = format!("0xe5808083030d40808097{code}820a950101");
         let sent = rpc(sandbox, "eth_sendRawTransaction", json!([transaction]));
         assert!(sent["result"].is_string(), "{sent}");
         let address = wait_until("the contract is deployed", || {

@@ -5,7 +5,6 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod_describe::escape_invisible;
-use synod_evm::access_rules::Rules;
 
 use super::node::Contract;
 use crate::cli::ContractCheckArgs;
@@ -20,7 +19,7 @@ const ABI_HINT: &str = "pass the ABI as JSON, or the contract's artifact, such a
 
 const NO_PROOF: &str = "The check finds leaks. It cannot prove that there are none.\n";
 
-/// A check beside another command, which does not fail with it.
+/// The check beside `synod contract show`, which does not fail with it.
 pub enum Outcome {
     Checked(Report),
     /// With the reason.
@@ -46,6 +45,8 @@ struct Finding {
     message: String,
     hint: String,
     call: Option<Call>,
+    /// The key that would accept it.
+    key: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
 }
@@ -70,14 +71,14 @@ pub async fn command(args: &ContractCheckArgs, json: bool) -> Result<(), Failure
     if report.findings.is_empty() {
         return Ok(());
     }
-    let hint = "mend each finding as its hint says, starting from the output of synod contract show --rules";
-    Err(Failure::new(format!("{} has {}", contract.address, count(report.findings.len(), "finding")), hint))
+    let hint = "mend or accept each finding, with synod contract protect";
+    Err(Failure::new(format!("{} has {}", contract.address, report.count()), hint))
 }
 
 impl Outcome {
-    /// Checks the rules in force, or the `proposed` ones.
-    pub async fn of(contract: &Contract, proposed: Option<&Rules>, abi: Option<&Value>) -> Self {
-        match Report::fetch(contract, json!({"rules": proposed, "abi": abi})).await {
+    /// Checks the rules in force.
+    pub async fn of(contract: &Contract) -> Self {
+        match Report::fetch(contract, json!({})).await {
             Ok(report) => Self::Checked(report),
             Err(failure) => Self::NotChecked(failure.message()),
         }
@@ -90,17 +91,9 @@ impl Outcome {
         }
     }
 
-    pub fn has_findings(&self) -> bool {
-        self.report().is_some_and(|report| !report.findings.is_empty())
-    }
-
-    /// The findings, without what is accepted.
     pub fn summary(&self) -> String {
         match self {
-            Self::Checked(report) if report.accepted.is_empty() && report.unchecked.is_empty() => report.conclusion(),
-            Self::Checked(report) => {
-                report.conclusion() + "synod contract check also lists what is accepted or not examined.\n"
-            }
+            Self::Checked(report) => report.summary(),
             Self::NotChecked(reason) => format!("The rules were not checked: {reason}.\n"),
         }
     }
@@ -108,7 +101,7 @@ impl Outcome {
 
 impl Report {
     /// Sends requests until the check is complete.
-    async fn fetch(contract: &Contract, mut request: Value) -> Result<Self, Failure> {
+    pub async fn fetch(contract: &Contract, mut request: Value) -> Result<Self, Failure> {
         let mut whole = Self::default();
         let mut step = 0;
         loop {
@@ -128,6 +121,21 @@ impl Report {
         }
     }
 
+    pub const fn has_findings(&self) -> bool {
+        !self.findings.is_empty()
+    }
+
+    /// The number of findings in words, such as "2 findings".
+    pub fn count(&self) -> String {
+        count(self.findings.len(), "finding")
+    }
+
+    /// The findings, without what is accepted.
+    pub fn summary(&self) -> String {
+        let further = if self.accepted.is_empty() { "" } else { "synod contract check also lists what is accepted.\n" };
+        self.conclusion() + further
+    }
+
     fn describe(&self) -> String {
         let mut text = String::new();
         for implementation in &self.implementations {
@@ -141,26 +149,24 @@ impl Report {
             }
             text += "\n";
         }
-        if !self.unchecked.is_empty() {
-            text += "Not examined:\n";
-            text.extend(self.unchecked.iter().map(|note| line(&format!("  {note}"))));
-            text += "\n";
-        }
         text + &self.conclusion()
     }
 
     fn conclusion(&self) -> String {
         let mut text = String::new();
-        for Finding { kind, subject, message, hint, call, .. } in &self.findings {
+        for Finding { kind, subject, message, hint, call, key, .. } in &self.findings {
             text += &line(&format!("{kind}: {subject}: {message}"));
             if let Some(call) = call {
                 text += &line(&format!("  call: {}", call.text));
             }
             text += &line(&format!("  hint: {hint}"));
+            if let Some(key) = key {
+                text += &line(&format!("  if it does no harm, add to synod contract protect: --accept '{key}=REASON'"));
+            }
             text += "\n";
         }
         let functions = count(self.functions, "function");
-        text + &format!("A rival has tried {functions}: {}. {NO_PROOF}", count(self.findings.len(), "finding"))
+        text + &format!("A rival has tried {functions}: {}. {NO_PROOF}", self.count())
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use alloy_primitives::Address;
 use synod_evm::access_rules::{EVERYONE, Entry, Rules};
 
-use super::node::{Actors, NONE, Protection};
+use super::node::{Actors, HIDDEN_VIEWS, NONE, Protection};
 
 /// What `synod contract show` prints.
 pub fn protection(address: Address, protection: &Protection, actors: &Actors) -> String {
@@ -17,11 +17,19 @@ pub fn protection(address: Address, protection: &Protection, actors: &Actors) ->
     let source = match (protection.source.as_deref(), protection.pinned) {
         (None, _) => "none",
         (Some("code"), _) => "set by members for this code hash",
+        (Some(HIDDEN_VIEWS), _) => {
+            "none since its deployment: it takes all transactions, but hides its views and events"
+        }
         (Some(_), true) => "set by members; the manager cannot change them",
+        (Some("deployment"), false) => "closed since its deployment; synod contract protect admits others",
         (Some(_), false) => "set for this contract",
     };
-    text += &format!("rules      {source}\n\n");
-    if let Some(in_force) = &protection.rules {
+    text += &format!("rules      {source}\n");
+    if protection.creates_public_contracts {
+        text += "creates    public contracts\n";
+    }
+    text += "\n";
+    if let Some(in_force) = protection.rules.as_ref().filter(|_| !hides_only_views(protection)) {
         text += &rules(in_force, actors);
         text += "\n";
     }
@@ -52,10 +60,20 @@ pub fn manager(contract: Address, manager: &str, actors: &Actors) -> String {
     actors.with_names(manager)
 }
 
+fn hides_only_views(protection: &Protection) -> bool {
+    protection.source.as_deref() == Some(HIDDEN_VIEWS)
+}
+
 fn what_a_rival_sees(protection: &Protection) -> String {
     let mut seen = Vec::new();
     match &protection.rules {
         _ if !protection.enforced => seen.push("everything, including the storage: the policy is transparent"),
+        _ if hides_only_views(protection) => {
+            seen.push(
+                "the results, errors and gas of all transactions, which it can simulate, and the errors of views",
+            );
+            seen.push("its own balances, and the events that name its own accounts");
+        }
         None => {
             seen.push("the results of all functions, unless the contract checks its callers itself");
             seen.push(if protection.has_event_rule { "the events that canReadEvent allows it" } else { "all events" });

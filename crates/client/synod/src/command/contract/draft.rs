@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::json;
 use synod_describe::pasted_keys::{LooksLikeKey, NamedIds, check_reason, redact};
-use synod_evm::access_rules::{EVERYONE, Entry, RULES_BYTES_MAX, Rules};
+use synod_evm::access_rules::{Created, EVERYONE, Entry, RULES_BYTES_MAX, Rules};
 use toml::Spanned;
 
 use super::node::{Actors, POSSIBLE_KEY};
@@ -44,14 +44,10 @@ struct RulesFile {
     events: BTreeMap<Spanned<String>, Entry>,
     #[serde(default)]
     accept: BTreeMap<Spanned<String>, String>,
+    created: Option<Created>,
 }
 
 impl Draft {
-    /// Rules that are in force.
-    pub fn of(rules: Rules) -> Self {
-        Self { rules, origins: BTreeMap::new() }
-    }
-
     /// Reads a rules file.
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let text = synod_files::text(path, synod_files::SMALL_FILE_BYTES_MAX).hint(FORM_HINT)?;
@@ -60,11 +56,12 @@ impl Draft {
 
     fn parse(text: &str, file: &str) -> Result<Self, Failure> {
         let line = |offset: usize| 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
-        let RulesFile { preset, readers, functions, events, accept } = toml::from_str(text).map_err(|error| {
-            let line = line(error.span().map_or(0, |span| span.start));
-            let reason = synod_types::text::explain(&redact(error.message().trim_end()), text, line);
-            Failure::new(format!("{file}, line {line}: {reason}"), FORM_HINT)
-        })?;
+        let RulesFile { preset, readers, functions, events, accept, created } =
+            toml::from_str(text).map_err(|error| {
+                let line = line(error.span().map_or(0, |span| span.start));
+                let reason = synod_types::text::explain(&redact(error.message().trim_end()), text, line);
+                Failure::new(format!("{file}, line {line}: {reason}"), FORM_HINT)
+            })?;
         let mut origins = BTreeMap::new();
         let mut note = |key: Option<&str>, written: Spanned<String>| {
             let origin = format!("{file}, line {}", line(written.span().start));
@@ -78,12 +75,13 @@ impl Draft {
             readers: readers.into_iter().map(|reader| note(None, reader)).collect(),
             functions: functions.into_iter().map(|(key, entry)| (note(None, key), entry)).collect(),
             events: events.into_iter().map(|(key, entry)| (note(None, key), entry)).collect(),
+            created,
         };
         Ok(Self { rules, origins })
     }
 
-    /// Adds `--preset`, `--reader` and `--open`.
-    pub fn add_options(&mut self, args: &ContractProtectArgs) -> Result<(), Failure> {
+    /// Adds `--preset` and `--reader`.
+    pub fn add_preset_and_readers(&mut self, args: &ContractProtectArgs) -> Result<(), Failure> {
         if let Some(preset) = &args.preset {
             if self.rules.preset.as_ref().is_some_and(|in_file| in_file != preset) {
                 return Err(self.refuse("preset", "--preset names another preset", "leave out one of the two"));
@@ -94,23 +92,40 @@ impl Draft {
             self.origins.insert(reader.clone(), "--reader".into());
             self.rules.readers.push(reader.clone());
         }
-        for function in &args.open {
+        Ok(())
+    }
+
+    /// Continues with the rules that the nodes have made of this draft.
+    pub fn continue_with(&mut self, rules: Rules) {
+        self.rules = rules;
+    }
+
+    /// Lets everyone call the functions of `--open`.
+    pub fn open(&mut self, functions: &[String]) -> Result<(), Failure> {
+        for function in functions {
             self.origins.insert(function.clone(), "--open".into());
-            let opened = Rules {
-                functions: [(function.clone(), Entry::Allow(vec![EVERYONE.into()]))].into(),
-                ..Rules::default()
-            };
+            let opened = only_function(function, &[EVERYONE]);
             self.check(&opened)?;
-            if args.add {
-                self.rules.functions.retain(|listed, _| !is_same_function(listed, function));
-            } else if self.rules.functions.get(function).is_some_and(|entry| *entry != opened.functions[function]) {
-                return Err(self.refuse(
-                    function,
-                    "the rules file has another entry for it",
-                    "leave out one of the two",
-                ));
+            if let Some((listed, entry)) = self.entry_of(function) {
+                if entry.limits().next().is_some() {
+                    return Err(self.refuse(function, "--open would remove its limits under `only`", EDIT_HINT));
+                }
+                self.rules.functions.remove(&listed);
             }
             self.rules.functions.extend(opened.functions);
+        }
+        Ok(())
+    }
+
+    /// Adds the reasons of `--accept`.
+    pub fn accept(&mut self, options: &[String]) -> Result<(), Failure> {
+        for option in options {
+            let hint = "write it as in --accept 'votesOf(address)=votes are public'; every actor can read the reason";
+            let Some((key, reason)) = option.split_once('=').filter(|(_, reason)| reason.trim() != "REASON") else {
+                return Err(Failure::new("--accept needs a signature, and then = and your own reason", hint));
+            };
+            self.origins.insert(key.to_owned(), "--accept".into());
+            self.rules.accept.insert(key.to_owned(), reason.trim().to_owned());
         }
         Ok(())
     }
@@ -220,6 +235,9 @@ impl Draft {
                 actors.resolve(&id.to_hex()).map_err(|reason| self.refuse(key, &reason, ACTORS_HINT))?;
             }
         }
+        if let Some(Created::Rules(created)) = &mut rules.created {
+            **created = Self { rules: (**created).clone(), origins: origins_in_created(created) }.resolve(actors)?;
+        }
         for (key, reason) in rules.accept.iter().filter(|(key, _)| self.is_new(key)) {
             let (message, hint) =
                 ("the reason looks like a private key", "every actor can read it, so write it in words");
@@ -280,6 +298,12 @@ fn resolve_caller(caller: &str, function: &str, listed: &str, actors: &Actors) -
 fn words_of_parameters(signature: &str) -> impl Iterator<Item = &str> {
     let (_name, parameters) = signature.split_once('(').unwrap_or_default();
     parameters.split(|character: char| !character.is_ascii_alphanumeric() && !matches!(character, '_' | '$'))
+}
+
+/// All readers and entries of the rules for created contracts count as new, so each of them is checked for private keys.
+fn origins_in_created(rules: &Rules) -> BTreeMap<String, String> {
+    let keys = rules.readers.iter().chain(rules.functions.keys()).chain(rules.events.keys()).chain(rules.accept.keys());
+    keys.map(|key| (key.clone(), "the table `created`".to_owned())).collect()
 }
 
 /// Rules that have only this function.

@@ -22,6 +22,9 @@ use crate::local_network::development_url::{self, FoundUrl};
 /// The word for no manager, and for no rules.
 pub const NONE: &str = "none";
 
+/// The source of the rules of a contract that takes all transactions.
+pub const HIDDEN_VIEWS: &str = "hidden views";
+
 /// Why a value is refused. An unknown ID looks like a private key too, so the message does not repeat it.
 pub const POSSIBLE_KEY: &str = "the value is neither an address nor an actor of this network, and may be a private key";
 
@@ -50,10 +53,19 @@ pub struct Protection {
     pub code_hash: Option<B256>,
     pub enforced: bool,
     pub constant_gas: bool,
+    /// Whether each new contract of the instance starts closed. Nodes of release 0.3.0 omit this key and the next two.
+    #[serde(default)]
+    pub closes_contracts: bool,
+    /// Whether the contract can create contracts that would start closed.
+    #[serde(default)]
+    pub is_factory: bool,
+    #[serde(default)]
+    pub creates_public_contracts: bool,
     pub manager: String,
     /// Whether the settings contain the rules.
     pub pinned: bool,
-    /// `contract`, or `code` if members have attached the rules to the code hash.
+    /// `contract`; `deployment` for a new contract that is still closed; `hidden views` for one that takes all transactions;
+    /// or `code` if members have attached the rules to the code hash.
     pub source: Option<String>,
     pub rules: Option<Rules>,
     /// Whether the contract has `canReadEvent`.
@@ -69,6 +81,16 @@ pub struct Prepared {
     /// The entries that the contract's code lacks.
     pub missing: Vec<String>,
     pub warnings: Vec<String>,
+    /// Nodes of release 0.3.0 ignore the mode, and do not repeat it.
+    mode: Option<Mode>,
+}
+
+/// What becomes of the rules in force.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Mode {
+    Add,
+    Replace,
 }
 
 impl Contract {
@@ -94,9 +116,13 @@ impl Contract {
         Ok(protection)
     }
 
-    /// Expands `rules`, and compares them with the contract's code.
-    pub async fn prepare(&self, rules: &Rules) -> Result<Prepared, Failure> {
-        Ok(self.call("access_prepareRules", json!([self.address, rules])).await?.result)
+    /// Expands `rules`, and compares them with the contract's code. With a `mode`, the nodes also recognise the contract's standard.
+    pub async fn prepare(&self, rules: &Rules, mode: Option<Mode>) -> Result<Prepared, Failure> {
+        let prepared: Prepared = self.call("access_prepareRules", json!([self.address, rules, mode])).await?.result;
+        if prepared.mode != mode {
+            return Err(Failure::new("this command needs nodes of release 0.4.0 or later", SAME_VERSION));
+        }
+        Ok(prepared)
     }
 
     /// One response of a check. `request` is the method's second parameter.
@@ -125,7 +151,7 @@ impl Contract {
         Err(Failure::new(format!("{} {what}", self.address), hint))
     }
 
-    /// Fails if the nodes would refuse new rules from this identity. For dry runs, which send them no change.
+    /// Fails if the nodes would refuse new rules from this identity.
     pub fn check_may_set_rules(&self, protection: &Protection) -> Result<(), Failure> {
         if protection.pinned {
             let message = "members have set the access rules of this contract, so only a vote can change them";
