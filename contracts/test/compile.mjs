@@ -15,7 +15,7 @@ const sources = {
 const settings = {
   optimizer: { enabled: true },
   evmVersion: "cancun",
-  outputSelection: { "*": { "*": ["abi", "evm.bytecode.object"] } },
+  outputSelection: { "*": { "*": ["abi", "evm.bytecode.object", "evm.deployedBytecode.object"] } },
 };
 const findImport = (path) => ({ contents: readFileSync(resolve(path), "utf8") });
 const output = JSON.parse(solc.compile(JSON.stringify({ language: "Solidity", sources, settings }), { import: findImport }));
@@ -23,5 +23,8 @@ assert.deepEqual((output.errors ?? []).map((error) => error.formattedMessage), [
 
 const registry = output.contracts["@synod/contracts/ISynodRegistry.sol"];
 const contracts = Object.entries({ ...output.contracts.Fixtures, ...output.contracts.Examples, ...registry });
-const artifacts = contracts.map(([name, { abi, evm }]) => [name, { abi, bytecode: `0x${evm.bytecode.object}` }]);
+const artifacts = contracts.map(([name, { abi, evm }]) => [
+  name,
+  { abi, bytecode: `0x${evm.bytecode.object}`, deployedBytecode: `0x${evm.deployedBytecode.object}` },
+]);
 writeFileSync("artifacts.json", JSON.stringify(Object.fromEntries(artifacts)));

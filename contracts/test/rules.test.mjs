@@ -81,27 +81,37 @@ test("faulty rules change nothing, with any kind of gateway", async () => {
   for (const gateway of [alice.gateway, provider(alice.gateway), createPublicClient({ transport: http(alice.gateway) })]) {
     await assert.rejects(protect(gateway, target, misspelt), /lacks these entries: balanceOff/);
     await assert.rejects(protect(gateway, target, wrongArgument), { name: "RpcError", code: -32602, message: /holder/ });
-    assert.equal((await getRules(gateway, target)).rules, null);
+    assert.equal((await getRules(gateway, target)).source, "deployment");
   }
   await assert.rejects(getRules(undefined, target), /the gateway must be/);
 
-  const { missing, warnings } = await protect(provider(alice.gateway), target, misspelt, { allowMissing: true });
+  const { missing } = await protect(provider(alice.gateway), target, misspelt, { allowMissing: true });
   assert.deepEqual(missing, ["balanceOff(address owner)"]);
-  assert.match(warnings.join(), /has no reader/);
-  assert.notEqual((await getRules(alice.gateway, target)).rules, null);
+  assert.equal((await getRules(alice.gateway, target)).source, "contract");
+});
+
+test("a token needs no rules, and a second call adds to the first", async () => {
+  const { target } = await deploy("PlainToken", alice);
+  const { rules } = await protect(alice.gateway, target);
+  assert.deepEqual([rules.preset, rules.readers], ["erc20", [actorId(identity(1))]]);
+  const added = await protect(alice.gateway, target, { readers: [bob.address] });
+  assert.deepEqual(added.rules, { ...rules, readers: [...rules.readers, bob.address] });
+  const replaced = await protect(alice.gateway, target, { readers: [eve.address] }, { replace: true });
+  assert.deepEqual(replaced.rules, { ...rules, readers: [eve.address] });
+
+  await assert.rejects(protect(alice.gateway, (await deploy("GasMeter", alice)).target), /follows no standard/);
 });
 
 test("a script that ignores the result still gets its warnings", async (t) => {
   const { target } = await deploy("PlainToken", alice);
   const printed = t.mock.method(console, "warn", () => {}).mock;
-  await protect(alice.gateway, target, { preset: "erc20" });
+  await protect(alice.gateway, target, {}, { replace: true });
   assert.equal(printed.callCount(), 1);
   assert.match(printed.calls[0].arguments[0], /has no reader/);
 
   const warnings = [];
-  for (let run = 0; run < 2; run++) await protect(alice.gateway, target, erc20, { onWarning: (warning) => warnings.push(warning) });
-  assert.deepEqual([warnings.length, printed.callCount()], [1, 1], "the second run changes nothing");
-  assert.match(warnings[0], /replace the earlier ones/);
+  await protect(alice.gateway, target, {}, { onWarning: (warning) => warnings.push(warning) });
+  assert.deepEqual([warnings.length, printed.callCount()], [1, 1]);
 });
 
 test("a signer among the readers and the URL of a web page are named as the cause", async (t) => {
@@ -119,7 +129,7 @@ test("only the manager hands over and renounces", async () => {
   await assert.rejects(protect(alice.gateway, target, erc20), /only the contract's manager/);
   await renounce(bob.gateway, target);
   assert.equal((await getRules(bob.gateway, target)).manager, "none");
-  await assert.rejects(protect(bob.gateway, target, erc20), /has no manager/);
+  await assert.rejects(protect(alice.gateway, target, erc20), /has no manager/);
 });
 
 test("a constructor sets rules through ISynodRegistry", async () => {

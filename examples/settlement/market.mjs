@@ -73,7 +73,7 @@ export async function protectMarket(issuer, safe, market) {
   const template = readFileSync(new URL("settlement.toml", import.meta.url), "utf8");
   writeFileSync("settlement.toml", template.replace(/\$([A-Z]+)/g, (_, name) => variables[name]));
   await show("synod contract protect $SETTLEMENT --rules settlement.toml");
-  await show("synod contract protect $CASH --preset erc20 --reader $SETTLEMENT", /.* is protected .*/);
+  await show("synod contract protect $CASH --reader $SETTLEMENT", /.* is protected .*/);
 
   // Each contract of the suite admits the issuer, and the contract that calls it.
   const { bond, registry, storage, topics, issuers, claimIssuer, compliance } = market;
@@ -86,7 +86,7 @@ export async function protectMarket(issuer, safe, market) {
   await protect(issuer.gateway, claimIssuer.target, { readers: [issuer.address], functions });
   say("the script has protected the six other contracts of the suite, with protect() of @synod/contracts");
 
-  await show("synod contract protect $BOND --preset erc3643 --reader $SAFE --reader $SETTLEMENT", /.* is protected .*/);
+  await show("synod contract protect $BOND --reader $SAFE --reader $SETTLEMENT", /.* is protected .*/);
   const { warnings } = await getRules(issuer.gateway, bond.target);
   assert.deepEqual(warnings.filter((warning) => warning.includes("access rules")), [], "a contract of the suite has no rules");
 

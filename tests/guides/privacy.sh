@@ -39,14 +39,14 @@ read_as_rival() {
     cast call --rpc-url "$second_url" "$contract" 'balanceOf(address)(uint256)' "$issuer"
 }
 eventually fails_with 'access rules:' read_as_rival
-follow develop/access-rules 'contract protect' ADDRESS "$contract" ISSUER "$issuer"
+follow develop/access-rules 'contract protect' ADDRESS "$contract"
 eventually fails_with 'access rules:' read_as_rival
 prints '^A rival sees' synod contract show "$contract"
 # The printed rules include optional functions of the preset, which this token lacks.
 synod contract show "$contract" --rules >printed.toml
 synod contract protect "$contract" --rules printed.toml
 printf 'preset = "erc20"\n[events]\n"Transfer(address, address, uint256)" = []\n' >unindexed.toml
-prints 'mark the topics with' synod contract protect "$contract" --rules unindexed.toml --dry-run --json
+fails_with '^indexed: Transfer' synod contract protect "$contract" --rules unindexed.toml
 
 # The block is a transcript: drop its prompts, and compare its output.
 shown='co-signed by 3 of 3 voters'

@@ -2,14 +2,19 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { test } from "node:test";
-import { protect } from "@synod/contracts";
+import { getRules, protect } from "@synod/contracts";
 import { gateway, inspect, mnemonic, payee, readJson, registrar, run, scratch } from "./network.mjs";
 
 Object.assign(process.env, { GATEWAY: gateway, MNEMONIC: mnemonic, HARDHAT_NETWORK: "consortium" });
 process.env.MANIFEST_DEFAULT_DIR = `${scratch}/manifest`;
 
 const hardhat = (args, env) => run("node_modules/.bin/hardhat", args, { env });
-const protectToken = (address) => protect(gateway, address, { readers: [registrar.address] }, { replace: true });
+
+/** The plugin has protected the token at its deployment. Now the registrar takes the place of its organisation. */
+async function protectToken(address) {
+  assert.equal((await getRules(gateway, address)).rules.preset, "erc20");
+  await protect(gateway, address, { readers: [registrar.address] }, { replace: true });
+}
 
 const { ethers, upgrades } = createRequire(import.meta.url)("hardhat");
 

@@ -1,7 +1,7 @@
 // Hardhat 3 with the plugin: Ignition, configuration variables and the keystore.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { protect } from "@synod/contracts";
+import { getRules, protect } from "@synod/contracts";
 import { hardhat3 } from "./hardhat3.mjs";
 import { confirmed, gateway, holder, inspect, payee, protectedShare, readJson, registrar } from "./network.mjs";
 
@@ -10,6 +10,7 @@ for (const strategy of ["basic", "create2"]) {
     const options = ["--network", "consortium", "--strategy", strategy, "--deployment-id", strategy];
     await hardhat3(["ignition", "deploy", "ignition/modules/Issue.js", ...options], { GATEWAY: gateway });
     const address = readJson(`hardhat3/ignition/deployments/${strategy}/deployed_addresses.json`)["Issue#Share"];
+    assert.equal((await getRules(gateway, address)).rules.preset, "erc20");
     await protect(gateway, address, { readers: [registrar.address] }, { replace: true });
     assert.equal(await (await inspect(address)).balanceOf(payee.address), 15n);
   });

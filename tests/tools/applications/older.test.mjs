@@ -11,7 +11,7 @@ const MODULE = "ignition/modules/Issue.js";
 const token = await deployContract(share, registrar.address);
 await run("synod", ["contract", "protect", token.target, "--preset", "erc20", "--reader", registrar.address]);
 await confirmed(token.transfer(holder.address, 9));
-const env = { GATEWAY: gateway, MNEMONIC: mnemonic, TOKEN: token.target };
+const env = { GATEWAY: gateway, MNEMONIC: mnemonic, TOKEN: token.target, OLDER_NODES: "true" };
 
 const versions = [
   [2, (args) => run("node_modules/.bin/hardhat", args, { env }), "read.cjs"],

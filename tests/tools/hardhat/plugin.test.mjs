@@ -9,20 +9,23 @@ import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { protect, request } from "@synod/contracts";
-import { Wallet } from "ethers";
+import { getRules, protect, request } from "@synod/contracts";
+import { Wallet, concat, getCreate2Address, getCreateAddress, keccak256, zeroPadBytes } from "ethers";
 import { artifacts, confirmed, deploy, newUsers } from "../../../contracts/test/network.mjs";
 
 const [issuer, { gateway }] = await newUsers();
 const [first, second] = [Wallet.createRandom(), Wallet.createRandom()];
 const token = await deploy("TellingToken", issuer);
-await protect(issuer.gateway, token.target, { preset: "erc20" });
+await protect(issuer.gateway, token.target);
 await confirmed(token.transfer(first.address, 5));
 await confirmed(token.transfer(second.address, 7));
 
 symlinkSync(`${process.env.HARDHAT}/node_modules/hardhat`, "node_modules/hardhat");
 mkdirSync("artifacts/contracts/Fixtures.sol", { recursive: true });
-writeFileSync("artifacts/contracts/Fixtures.sol/TellingToken.json", JSON.stringify(artifacts.TellingToken));
+for (const contractName of ["TellingToken", "PlainToken", "GasMeter"]) {
+  const artifact = { contractName, sourceName: "contracts/Fixtures.sol", ...artifacts[contractName] };
+  writeFileSync(`artifacts/contracts/Fixtures.sol/${contractName}.json`, JSON.stringify(artifact));
+}
 // With DEVICE_KEY, an earlier plugin holds the account, as the one for a Ledger does.
 writeFileSync("hardhat.config.js", `
   if (process.env.DEVICE_KEY) require("hardhat/config").extendProvider((inner) => {
@@ -33,7 +36,7 @@ writeFileSync("hardhat.config.js", `
     return Object.assign(provider, { request: async (call) => own[call.method]?.(call.params) ?? inner.request(call) });
   });
   require("@synod/contracts/hardhat");
-  module.exports = { networks: { consortium: JSON.parse(process.env.NETWORK) } };
+  module.exports = { networks: { consortium: JSON.parse(process.env.NETWORK) }, synod: JSON.parse(process.env.SYNOD ?? "{}") };
 `);
 // Like most scripts, this one ends with process.exit.
 writeFileSync("script.js", `
@@ -163,4 +166,41 @@ test("the refusal of an action has no advice for a view", async () => {
   const [refusal] = await hardhat({ url: gateway }, [call("eth_call", first, "retire", 1)]);
   assert.match(refusal.stack, /The function is retire\(uint256\).* --add --open 'retire\(uint256\)'/);
   assert.doesNotMatch(refusal.stack, /=holder/);
+});
+
+const creation = (name) => ({ method: "eth_sendTransaction", params: [{ data: artifacts[name].bytecode }] });
+
+/** Runs the calls with a new account, and with these choices in the configuration. */
+async function deployWith(contracts, calls, expectedStderr, deployer = Wallet.createRandom()) {
+  const outcomes = await hardhat({ url: gateway, accounts: [deployer.privateKey] }, calls, { SYNOD: JSON.stringify({ contracts }) }, expectedStderr);
+  return { outcomes, rulesOf: (nonce) => getRules(gateway, getCreateAddress({ from: deployer.address, nonce })) };
+}
+
+test("a deployment is protected, opened or left closed, as configured", async () => {
+  const deployer = Wallet.createRandom();
+  const proxy = "0x4e59b44847b379578588920cA78FbF26c0B4956C";
+  const salt = zeroPadBytes(deployer.address, 32);
+  const code = creation("PlainToken").params[0].data;
+  const atFixedAddress = { method: "eth_sendTransaction", params: [{ to: proxy, data: concat([salt, code]) }] };
+  const calls = [...["PlainToken", "GasMeter", "TellingToken"].map(creation), atFixedAddress];
+  const { rulesOf } = await deployWith({ PlainToken: "protect", GasMeter: "open" }, calls, /PlainToken at 0x\w+ is protected/, deployer);
+  assert.equal((await rulesOf(0)).rules.preset, "erc20");
+  assert.equal((await rulesOf(1)).rules, null);
+  assert.equal((await rulesOf(2)).source, "deployment");
+  assert.equal((await getRules(gateway, getCreate2Address(proxy, salt, keccak256(code)))).rules.preset, "erc20");
+});
+
+test("a finding fails the deployment, and the contract stays closed", async () => {
+  const leaky = { TellingToken: { functions: { "isLarge(address)": ["everyone"] } } };
+  const { outcomes, rulesOf } = await deployWith(leaky, [creation("TellingToken")], ANNOUNCEMENT);
+  assert.match(outcomes[0].stack, /TellingToken is deployed at 0x\w+, but .*\nleak: isLarge/);
+  assert.equal((await rulesOf(0)).source, "deployment");
+});
+
+test("a faulty configuration deploys nothing", async () => {
+  for (const [contracts, cause] of [[{ PlainTokn: "protect" }, /PlainTokn/], [{ PlainToken: "public" }, /synod.contracts.PlainToken must be/]]) {
+    const { outcomes, rulesOf } = await deployWith(contracts, [creation("PlainToken")], /^(Synod: logging .*\n)?$/);
+    assert.match(outcomes[0].stack, cause);
+    assert.equal((await rulesOf(0)).codeHash, null);
+  }
 });

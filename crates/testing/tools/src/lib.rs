@@ -101,6 +101,7 @@ pub fn securities() -> PathBuf {
         "Contracts.sol",
         "Libraries.sol",
         "Mistakes.sol",
+        "Standards.sol",
         "Upgrades.sol",
     ];
     install("securities", &["npm"], &inputs, |folder| {

@@ -1,4 +1,4 @@
-// A team's configuration for Hardhat 3. Only the plugin `synod` is for Synod.
+// A team's configuration for Hardhat 3. Only the plugin and the key `synod` are for Synod.
 import { createRequire } from "node:module";
 import ignition from "@nomicfoundation/hardhat-ignition";
 import keystore from "@nomicfoundation/hardhat-keystore";
@@ -16,5 +16,6 @@ export default {
     consortium: { ...network, accounts: { mnemonic: configVariable("MNEMONIC") } },
     keys: { ...network, chainId: Number(process.env.CHAIN_ID ?? 1337), accounts: [configVariable("FIRST_KEY"), configVariable("SECOND_KEY")] },
   },
+  synod: process.env.OLDER_NODES ? {} : { contracts: { Share: "protect" } },
   ignition: { requiredConfirmations: 1, blockPollingInterval: 100, strategyConfig: { create2: { salt: `0x${"5a".repeat(32)}` } } },
 };

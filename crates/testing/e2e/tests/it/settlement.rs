@@ -144,7 +144,7 @@ fn compares_events_with_the_abi(vault: &Vault<'_>) {
         let finished = vault.command("protect", &arguments);
         let result: Value = serde_json::from_str(&finished.stdout).unwrap();
         let has_finding = result["check"]["findings"][0]["kind"] == "indexed";
-        assert_eq!(finished.status, has_finding.into(), "{finished:?}");
+        assert_eq!(finished.status, i32::from(has_finding), "{finished:?}");
         has_finding
     };
     assert!(!has_finding(""));
