@@ -5,7 +5,7 @@ use std::time::Duration;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use synod_crypto::rotated::{check_service, is_endorsed};
-use synod_crypto::{Certificate, VerifyingKey, pem};
+use synod_crypto::{Certificate, VerifyingKey, der, pem};
 use synod_ledger::{ServiceHistory, SignerHistory};
 use synod_types::{NodeId, Time, TxId};
 use tokio::time::sleep;
@@ -75,6 +75,24 @@ impl ServiceCertificates {
         key != self.history.in_force().key && self.endorsements.iter().any(|one| is_endorsed(one, &key))
     }
 
+    /// Whether `other` has the same key history, and equivalent certificates. Any node can issue certificates of the right key that
+    /// are useless as a pin, for example with name constraints.
+    fn has_same_keys(&self, other: &Self) -> bool {
+        let issuer =
+            |endorsement: &Certificate| self.history.terms().position(|(term, _)| is_endorsed(endorsement, &term.key));
+        let is_equivalent = |(own, others): (&Certificate, &Certificate)| {
+            own == others || (content(own) == content(others) && issuer(own) == issuer(others))
+        };
+        self.history == other.history
+            && content(&self.certificate) == content(&other.certificate)
+            && self.endorsements.len() == other.endorsements.len()
+            && self.endorsements.iter().zip(&other.endorsements).all(is_equivalent)
+    }
+
+    fn has_same_keys_and_signers(&self, other: &Self) -> bool {
+        self.signers == other.signers && self.has_same_keys(other)
+    }
+
     fn without_signers(self) -> Self {
         Self { signers: SignerHistory::default(), text: self.keys_text.clone(), ..self }
     }
@@ -141,7 +159,8 @@ impl Client {
     /// Pins a later key, if most nodes confirm one. Otherwise the pin stays, and the next new connection causes another attempt.
     pub(crate) async fn update_pin(&self) {
         let Ok(pinned) = self.pinned_key() else { return };
-        let answers = read_all(self.send_to_all(&self.service_request()).await, &pinned);
+        // A node that lags is outvoted, so the request names no transaction.
+        let answers = read_all(self.ask_all(&Request::get(SERVICE_PATH)).await, &pinned);
         // These requests have opened connections too.
         self.pin().take_later_key();
         drop(self.accept(answers));
@@ -172,21 +191,17 @@ impl Client {
     /// One answer or error for each node of the network file.
     async fn ask_for_service(&self) -> Result<Vec<NodeAnswer>, ClientError> {
         let pinned = self.pinned_key()?;
-        let request = self.service_request();
-        let mut answers = read_all(self.send_to_all(&request).await, &pinned);
+        let request = Request { at_least: self.mark(), ..Request::get(SERVICE_PATH) };
+        let mut answers = read_all(self.ask_all(&request).await, &pinned);
         if answers.iter().all(|(_, answer)| matches!(answer, Err(ClientError::NoNodeAnswered { .. }))) {
             // The nodes may be starting. Once one responds, the others may do so too.
             let response = self.send(request.clone()).await?;
             let node = self.preferred();
-            answers = read_all(self.send_to_all(&request).await, &pinned);
+            answers = read_all(self.ask_all(&request).await, &pinned);
             answers.retain(|(asked, _)| *asked != node);
             answers.push((node, read(node, &response, &pinned)));
         }
         Ok(answers)
-    }
-
-    fn service_request(&self) -> Request {
-        Request { at_least: self.mark(), ..Request::get("/node/service") }
     }
 
     fn pinned_key(&self) -> Result<VerifyingKey, ClientError> {
@@ -216,9 +231,14 @@ fn first_error(answers: Vec<NodeAnswer>) -> ClientError {
 }
 
 fn is_unanimous(answers: &[NodeAnswer]) -> bool {
-    told(answers)
-        .array_windows()
-        .all(|[(_, one), (_, next)]| one.history == next.history && one.signers == next.signers)
+    told(answers).array_windows().all(|[(_, one), (_, next)]| one.has_same_keys_and_signers(next))
+}
+
+/// The signed fields of a certificate, without its serial number (RFC 5280, section 4.1). Each node issues its own copy of the
+/// service's certificates, and honest copies differ only in that number and in the signature.
+fn content(certificate: &Certificate) -> Vec<&[u8]> {
+    let signed_fields = der::fields(certificate.der()).take(1).flat_map(|signed| der::elements(signed.content));
+    signed_fields.filter(|field| field.tag != der::INTEGER).map(|field| field.raw).collect()
 }
 
 /// The keys that all other answers lead to, without the signers.
@@ -244,10 +264,10 @@ fn confirmed(answers: Vec<NodeAnswer>, has_voters: bool) -> Result<ServiceInForc
         let confirmations = |one: &ServiceCertificates| told.iter().filter(|(_, other)| agree(one, other)).count();
         told.iter().find(|(_, one)| 2 * confirmations(one) > answers.len()).map(|(_, one)| (*one).clone())
     };
-    let mut found = with_majority(|one, other| one.history == other.history && one.signers == other.signers);
+    let mut found = with_majority(ServiceCertificates::has_same_keys_and_signers);
     if found.is_none() && !told.iter().any(|(_, one)| one.names_voters()) {
         // Nodes of release 0.3.0 name no signers, and may be half of the network.
-        found = with_majority(|one, other| one.history == other.history).map(ServiceCertificates::without_signers);
+        found = with_majority(ServiceCertificates::has_same_keys).map(ServiceCertificates::without_signers);
     }
     let Some(certificates) = found else {
         let what = "service keys or voters that most nodes of the network file do not confirm: try again once these nodes run, \
@@ -282,6 +302,9 @@ fn read(node: NodeId, response: &Response, pinned: &VerifyingKey) -> Result<(Ser
     let read = certificates.and_then(|certificates| Ok((certificates, response.txid.ok_or("no transaction id")?)));
     read.map_err(|what| ClientError::InvalidResponse { node, what: what.into() })
 }
+
+/// Where nodes serve the certificates.
+const SERVICE_PATH: &str = "/node/service";
 
 /// How often nodes are asked again while they differ. Followers learn of a decision a moment after the leader.
 const LAG_RETRIES_MAX: usize = 5;
@@ -417,6 +440,35 @@ mod tests {
             let found = by_most(vec![liar(), keys_answer(2, 2, &[1]), keys_answer(3, 2, &[1])]).unwrap();
             assert_eq!(&found.certificates.history.in_force().key, key(2).verifying_key());
             assert!(by_most(vec![liar(), keys_answer(2, 2, &[1]), silent(3)]).is_err());
+        }
+    }
+
+    #[test]
+    fn one_node_cannot_choose_the_certificates() {
+        let honest = |node| keys_answer(node, 3, &[2, 1]);
+        let true_certificates = honest(1).1.unwrap().0;
+        let (own, endorsements) = (&true_certificates.certificate, &true_certificates.endorsements);
+        let (by_second, by_first) = (&endorsements[0], &endorsements[1]);
+        let short_lived = service_certificate(&key(3), Validity::days(NOW, 1));
+        let short_endorsement = endorsement(&key(2), key(3).verifying_key(), Validity::days(NOW, 1));
+        let mut damaged = by_second.der().to_vec();
+        *damaged.last_mut().unwrap() ^= 1;
+        let wrongly_signed = Certificate::from_der(damaged).unwrap();
+
+        for lie in [
+            vec![&short_lived, by_second, by_first],
+            vec![own, &short_endorsement, by_first],
+            vec![own, &wrongly_signed, by_first],
+            vec![own, by_first],
+        ] {
+            let mut told: String = lie.into_iter().map(Certificate::to_pem).collect();
+            told.push_str(&true_certificates.history.to_pem(&ServiceIdentity::new(key(3))));
+            let lie = ServiceCertificates::read(told.as_bytes(), key(1).verifying_key(), NOW).unwrap();
+            let liar = || (NodeId(1), Ok((lie.clone(), txid(1))));
+            let second = honest(2);
+            let expected = second.1.as_ref().unwrap().0.clone();
+            assert_eq!(by_most(vec![liar(), second, honest(3)]).unwrap().certificates, expected);
+            assert!(by_most(vec![liar(), honest(2), silent(3)]).is_err());
         }
     }
 

@@ -51,10 +51,17 @@ impl Client {
     pub async fn send(&self, request: Request) -> Result<Response, ClientError> {
         self.disconnect_if_repinned();
         let answer = self.send_with_notice(request).await;
-        if answer.is_ok() && self.pin().take_later_key() {
-            Box::pin(self.update_pin()).await;
+        if answer.is_ok() {
+            self.follow_later_key().await;
         }
         answer
+    }
+
+    /// Updates the pin if a handshake has shown a later key of the service.
+    async fn follow_later_key(&self) {
+        if self.pin().take_later_key() {
+            Box::pin(self.update_pin()).await;
+        }
     }
 
     async fn send_with_notice(&self, request: Request) -> Result<Response, ClientError> {
@@ -149,6 +156,8 @@ impl Client {
                 true => self.own_nodes_by(give_up_at).await,
                 false => self.own_nodes_for(&request, give_up_at).await,
             };
+            // The preferred node may be that of a former operator, which must not get the request.
+            self.follow_later_key().await;
             let Failed { place, node, error } =
                 match self.send_hedged(&request, &delivery, own.as_ref(), give_up_at).await {
                     Ok(response) if self.must_sign_again(&response, signed_for).await => continue,
@@ -245,6 +254,17 @@ impl Client {
     /// # Panics
     /// If it is not called within a tokio runtime.
     pub async fn send_to_all(&self, request: &Request) -> Vec<(NodeId, Result<Response, LinkError>)> {
+        let answers = self.ask_all(request).await;
+        for (node, answer) in &answers {
+            if let Ok(response) = answer {
+                self.note_from(*node, response);
+            }
+        }
+        answers
+    }
+
+    /// Like [`Self::send_to_all`], but leaves the mark alone. For callers that believe no single node.
+    pub(crate) async fn ask_all(&self, request: &Request) -> Vec<(NodeId, Result<Response, LinkError>)> {
         let ((nodes, _), asked_at, mut until) = (self.known(), Instant::now(), self.answer_until());
         let mut asked = JoinSet::new();
         for (place, node) in nodes.all().iter().enumerate() {
@@ -254,8 +274,7 @@ impl Client {
         let mut answers: Vec<_> = nodes.all().iter().map(|node| (node.entry.id, Err(LinkError::TimedOut))).collect();
         while let Ok(Some(answer)) = timeout_at(until, asked.join_next()).await {
             let (place, answer) = answer.expect("asking a node does not panic");
-            if let Ok(response) = &answer {
-                self.note_from(answers[place].0, response);
+            if answer.is_ok() {
                 until = until.min(Instant::now() + OTHERS_WITHIN_MIN.max(2 * asked_at.elapsed()));
             }
             answers[place].1 = answer;

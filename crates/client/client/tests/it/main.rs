@@ -9,6 +9,7 @@ mod governance;
 mod hedging;
 mod own_nodes;
 mod pipelining;
+mod service_key;
 mod signing_time;
 mod time_provider;
 mod virtual_time;
