@@ -4,10 +4,13 @@
 //! A client therefore pins the new key as soon as most nodes of its network file confirm it, and then refuses the old one. It also
 //! replaces the service's file, for its next start and for the verification of receipts.
 
-use std::io::{self, Write as _};
+use std::fs::{self, File, Metadata, TryLockError};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
 
 use rustls_pki_types::CertificateDer;
 use synod_crypto::Certificate;
@@ -73,16 +76,7 @@ impl ServicePin {
         }
         self.replace(pinned, confirmed.certificate.to_pki());
         let Some(path) = &self.file else { return Ok(()) };
-        // Another process may have been faster.
-        let stored = synod_files::certificates(path).unwrap_or_default();
-        if !stored.first().is_some_and(|stored| confirmed.supersedes(stored)) {
-            return Ok(());
-        }
-        let decided = confirmed.history.in_force().after.map(|txid| txid.to_string()).unwrap_or_default();
-        // The new file refuses the receipts of transactions that a recovery has lost. Only the old one still proves them.
-        let kept = path.with_added_extension(format!("before-{decided}"));
-        let result = std::fs::copy(path, kept).and_then(|_| replace_file(path, confirmed.to_pem()));
-        result.map_err(|error| (path.as_path(), error))
+        store(path, confirmed).map_err(|error| (path.as_path(), error))
     }
 
     fn replace(&self, mut pinned: MutexGuard<'_, CertificateDer<'static>>, certificate: CertificateDer<'static>) {
@@ -93,13 +87,69 @@ impl ServicePin {
     }
 }
 
-/// Replaces a file in one step. It keeps its permissions, and a symbolic link stays one.
-fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let path = path.canonicalize()?;
-    let mut draft = NamedTempFile::new_in(path.parent().expect("the absolute path of a file has a parent"))?;
-    draft.write_all(text.as_bytes())?;
-    draft.as_file().set_permissions(path.metadata()?.permissions())?;
-    draft.as_file().sync_all()?;
-    draft.persist(&path)?;
+/// Replaces the file at `path` in one step, if it has an earlier key than `confirmed`. A symbolic link stays one.
+fn store(path: &Path, confirmed: &ServiceCertificates) -> io::Result<()> {
+    let target = path.canonicalize()?;
+    let locked = lock_file(&target)?;
+    // Another process may have been faster.
+    let stored = synod_files::certificates(&target).unwrap_or_default();
+    if !stored.first().is_some_and(|stored| confirmed.supersedes(stored)) {
+        return Ok(());
+    }
+    let original = locked.metadata()?;
+
+    // The new file refuses the receipts of transactions that a recovery has lost. Only the old one still proves them.
+    let decided = confirmed.history.in_force().after.map(|txid| txid.to_string()).unwrap_or_default();
+    let kept = std::path::absolute(path.with_added_extension(format!("before-{decided}")))?;
+    // An interrupted attempt may have left that file.
+    if let Err(refused) = draft(&kept, &fs::read(&target)?, &original)?.persist_noclobber(&kept)
+        && refused.error.kind() != ErrorKind::AlreadyExists
+    {
+        return Err(refused.error);
+    }
+    draft(&target, confirmed.to_pem().as_bytes(), &original)?.persist(&target)?;
     Ok(())
 }
+
+/// Keeps other clients from replacing the file at `path`, until the result is dropped.
+fn lock_file(path: &Path) -> io::Result<File> {
+    for _ in 0..LOCK_ATTEMPTS_MAX {
+        let file = File::open(path)?;
+        // Other errors come from a file system without locks, which must not keep the old key in force.
+        if matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+            std::thread::sleep(LOCK_PAUSE);
+            continue;
+        }
+        // The previous holder of the lock may have replaced the file.
+        if file.metadata()?.ino() == path.metadata()?.ino() {
+            return Ok(file);
+        }
+    }
+    Err(io::Error::new(ErrorKind::WouldBlock, "another process has locked it"))
+}
+
+/// A temporary file beside the absolute `path`, with the owner, the group and the permissions of `original`.
+fn draft(path: &Path, content: &[u8], original: &Metadata) -> io::Result<NamedTempFile> {
+    let mut draft = NamedTempFile::new_in(path.parent().expect("the absolute path of a file has a parent"))?;
+    draft.write_all(content)?;
+    let file = draft.as_file();
+    // Only root can give a file away. Another owner locks no reader out of a public file.
+    let is_public = original.mode() & READABLE_BY_ALL == READABLE_BY_ALL;
+    if let Err(error) = fchown(file, Some(original.uid()), Some(original.gid()))
+        && !is_public
+    {
+        return Err(error);
+    }
+    file.set_permissions(original.permissions())?;
+    file.sync_all()?;
+    Ok(draft)
+}
+
+/// The permission bits that let the owner, the group and all others read a file.
+const READABLE_BY_ALL: u32 = 0o444;
+
+/// How often a client tries to lock the file. Any reader of the file can hold the lock, so the wait needs a limit.
+const LOCK_ATTEMPTS_MAX: usize = 100;
+
+/// The pause between these attempts: about the time in which another client writes both files.
+const LOCK_PAUSE: Duration = Duration::from_millis(20);
