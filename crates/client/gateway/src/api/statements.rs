@@ -164,8 +164,9 @@ async fn find_first_attempt(
     mut body: ProposalBody,
 ) -> Result<Option<ProposalView>, ApiError> {
     let proposer = signer.actor.to_hex();
-    // No attempt runs before the transaction in its expiry, so older proposals need no look.
-    let earliest = id.parse().expiry.or(cx.expiry).map_or(Seqno(0), |expiry| expiry.after);
+    // No attempt runs before the transaction in its ID, so older proposals need no look. The expiry in the caller's header gives no
+    // such bound, because each attempt may have a later one.
+    let earliest = id.parse().expiry.map_or(Seqno(0), |expiry| expiry.after);
     let mut after = 0;
     loop {
         let page = cx.governance().proposals(Which::All, after).await?.view;

@@ -25,10 +25,17 @@ impl<'s> Api<'s> {
 
     /// `request` is the method and the path.
     fn send(&self, request: &str, body: &Value) -> (u16, Value) {
+        self.send_with("", request, body)
+    }
+
+    /// Like [`Self::send`], with more `options` for curl.
+    fn send_with(&self, options: &str, request: &str, body: &Value) -> (u16, Value) {
         let (method, path) = request.split_once(' ').unwrap();
         fs::write(self.sandbox.dir.join("body"), body.to_string()).unwrap();
-        let line =
-            format!("curl -s -X {method} --data-binary @$SYNOD_DIR/body -w '\\n%{{http_code}}' '{}{path}'", self.url);
+        let line = format!(
+            "curl -s {options} -X {method} --data-binary @$SYNOD_DIR/body -w '\\n%{{http_code}}' '{}{path}'",
+            self.url
+        );
         let printed = self.sandbox.shell(&line).succeeded().stdout;
         let (body, status) = printed.rsplit_once('\n').unwrap();
         (status.parse().unwrap(), serde_json::from_str(body).unwrap())
@@ -240,6 +247,15 @@ fn members_vote_with_their_own_keys_or_the_gateways() {
     second.refuses(&once, expiring_after(90_000), 422, "RequestIdReused");
     assert_eq!(second.sign_and_submit("members/member-2", json!({"withdrawal": 2}))["status"], "Withdrawn");
     assert_eq!(first.get("/v1/rules")["rules"], json!([]));
+
+    // The packages of release 0.3.0 send a later expiry with each repetition of their caller's ID.
+    let bare = format!("POST /v1/proposals?request_id={}", "cd".repeat(16));
+    let propose_after = |latest: TxId| {
+        second.send_with(&format!("-H 'synod-expiry: {}+60'", latest.seqno.0), &bare, &expiring_after(100_000))
+    };
+    let (status, submitted) = propose_after(sandbox.put(1, "a recent transaction").parse().unwrap());
+    assert_eq!((status, &submitted["proposal"]), (200, &json!(3)), "{submitted}");
+    assert_eq!(propose_after(submitted["txid"].as_str().unwrap().parse().unwrap()), (200, submitted));
 }
 
 #[test]
