@@ -85,6 +85,15 @@ mod tests {
     }
 
     #[test]
+    fn the_draft_of_a_killed_backup_is_not_due() {
+        let copy = tempfile::tempdir().unwrap();
+        fs::write(copy.path().join(".backup.draft"), "of a killed backup").unwrap();
+        let target = Target::lock(&Folder::directory(copy.path())).unwrap();
+        LastComplete { time: 0, last: "1.1".into(), snapshot: None, has_contents: true }.write(&target).unwrap();
+        assert!(!files(&target, SystemTime::now()).unwrap().contains(".backup.draft"));
+    }
+
+    #[test]
     fn a_file_is_due_after_a_write_or_within_a_week() {
         let copy = tempfile::tempdir().unwrap();
         fs::write(copy.path().join("file"), "content").unwrap();

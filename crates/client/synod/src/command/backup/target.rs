@@ -145,8 +145,7 @@ impl Target {
 
 /// Returns the size of the file.
 fn write_file(directory: &Path, name: &str, pieces: impl IntoIterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
-    // One name, so that interrupted backups leave at most one draft.
-    let draft = directory.join(".backup.draft");
+    let draft = directory.join(DRAFT);
     let path = directory.join(name);
     let write = || {
         let mut file = File::create(&draft)?;
@@ -184,6 +183,12 @@ fn lock_directory(dir: &Path) -> Result<Vec<File>, Failure> {
     if locks.iter().any(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock))) {
         let what = format!("a node or another backup uses {}", dir.display());
         return Err(Failure::new(what, "wait until it has ended, or choose another directory"));
+    }
+    // The draft of a killed backup must stay out of the listing, because the first write renames it.
+    if let Err(error) = fs::remove_file(dir.join(DRAFT))
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        return Err(unwritable(dir)(error).into());
     }
     close_to_others(dir).map_err(unwritable(dir))?;
     Ok(locks)
@@ -225,6 +230,9 @@ pub(super) fn not_a_copy(dir: &Path) -> Failure {
     let what = format!("{} is the directory of a node, its ledger or its archive", dir.display());
     Failure::new(what, "name the copy's own directory first, and the node with --node")
 }
+
+/// The file that a backup is writing to a directory. It has one name, so that interrupted backups leave at most one draft.
+const DRAFT: &str = ".backup.draft";
 
 /// The object in which a node claims a prefix for its archive.
 const ARCHIVE_OWNER: &str = "owner";
