@@ -51,6 +51,12 @@ impl Ejected {
     /// Lets the leader, or a follower, lie. `provoke` gets the liar's slot, and gives it an occasion.
     fn after(sandbox: Sandbox, lie: &str, offence: &str, role: LiarRole, provoke: impl Fn(&Sandbox, u64)) -> Self {
         sandbox.decide("action = 'set_consequences'\nvalue = { contradiction = 'eject', invalid_block = 'eject' }");
+        // The field "rotated" would not do, because any client replaces the pinned file, also the sandbox's gateway.
+        let service_digest = || {
+            let found = sandbox.synod(&["node", "service", "--json"]);
+            (found.status == 0).then(|| found.json()["service_digest"].clone())
+        };
+        let first_digest = wait_until("most nodes name the service's key", service_digest);
         let load = Load::paced(&sandbox, WRITERS);
         await_writes(&load);
         let liar = sandbox.catch_liar(role, lie, |liar| provoke(&sandbox, liar));
@@ -61,9 +67,7 @@ impl Ejected {
         });
         assert_eq!((&proof["node"], &proof["offence"]), (&json!(liar), &json!(offence)));
         await_writes(&load);
-        wait_until("the service has a new key", || {
-            (sandbox.synod(&["node", "service", "--json"]).json()["rotated"] == true).then_some(())
-        });
+        wait_until("the service has a new key", || service_digest().filter(|digest| *digest != first_digest));
         assert_none_lost(&sandbox, VALIDATOR, &load.stop());
 
         let warning = format!("node {liar} was ejected for {}", offence.replace('_', " "));
