@@ -201,7 +201,7 @@ impl Contract {
 /// The URL for this identity at the network's development chain, if one runs. Tells the user, who may have meant the network itself.
 fn find_development_chain(args: &ContractArgs) -> Result<Option<FoundUrl>, Failure> {
     let network = args.network.load()?;
-    let Some(found) = development_url::read(&args.network.network, &network.service)? else { return Ok(None) };
+    let Some(found) = development_url::read(&args.network.network)? else { return Ok(None) };
     eprintln!("note: this command acts on the development chain at {}, not on the network's ledger", found.url);
     let url = format!("{}/as/{}/{}", found.url, json_rpc::actor_of(&network)?.to_hex(), args.instance);
     Ok(Some(FoundUrl { url, ..found }))

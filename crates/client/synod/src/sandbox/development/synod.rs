@@ -39,7 +39,7 @@ impl SynodChain {
         let keys = DEV_ACCOUNTS.iter().map(|account| account.private_key).chain(FURTHER_KEYS).map(secret_key).collect();
         let options = Options { chain_id: CHAIN_ID, keys, organisations: organisations(dir, network)? };
         let server = serve(listener, options, access)?;
-        Ok(Self { _url: PublishedUrl::new(dir.path(), &network.service, url)?, _server: server })
+        Ok(Self { _url: PublishedUrl::new(dir.path(), url)?, _server: server })
     }
 }
 
