@@ -300,12 +300,12 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Reads the latest message at a key. */
+        /** Reads the latest message of an author at a key. */
         get: operations["get_message"];
-        /** Writes a message that all actors can read. */
+        /** Writes a message that only its author and its readers can read. Each author has its own keys. */
         put: operations["put_message"];
         post?: never;
-        /** Deletes a message from the state. Old blocks and backups keep it. */
+        /** Deletes a message of the gateway's actor from the state. Old blocks and backups keep it. */
         delete: operations["delete_message"];
         options?: never;
         head?: never;
@@ -394,25 +394,6 @@ export interface paths {
         put?: never;
         post?: never;
         delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/v1/private-log/{key}": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /** Reads a private message. */
-        get: operations["get_private_message"];
-        /** Writes a message for chosen readers. Each author has its own keys. */
-        put: operations["put_private_message"];
-        post?: never;
-        /** Deletes a private message of the gateway's actor from the state. */
-        delete: operations["delete_private_message"];
         options?: never;
         head?: never;
         patch?: never;
@@ -926,6 +907,8 @@ export interface components {
             /** @default utf8 */
             encoding?: components["schemas"]["Encoding"];
             message: string;
+            /** @description Who may read it besides its author. Without this list, a network from before revision 2 of the log shares it with all actors. */
+            readers?: components["schemas"]["Reader"][] | null;
         };
         /** @description A file of just under 6 MiB at most. */
         NewPayload: {
@@ -939,13 +922,6 @@ export interface components {
             holders: (components["schemas"]["Digest"] | string)[];
             /** @description Like the parameter. The salt follows from it, so send it here, where no proxy logs it. */
             request_id?: components["schemas"]["RequestId"] | null;
-        };
-        /** @description A message of up to 64 KiB, and who may read it besides its author. */
-        NewPrivateMessage: {
-            /** @default utf8 */
-            encoding?: components["schemas"]["Encoding"];
-            message: string;
-            readers: components["schemas"]["Reader"][];
         };
         /** @description Changes to the constitution, which members accept or reject together. */
         NewProposal: {
@@ -1741,7 +1717,12 @@ export interface operations {
     };
     get_message: {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description By default the gateway's actor. */
+                author?: components["schemas"]["Digest"] | string;
+                /** @description In an older network: true for the shared message, which any actor may have written, and false for that of the gateway's actor. */
+                shared?: boolean;
+            };
             header?: never;
             path: {
                 key: number;
@@ -1797,6 +1778,8 @@ export interface operations {
         parameters: {
             query?: {
                 request_id?: components["schemas"]["RequestId"];
+                /** @description In an older network: true for the shared message, which any actor may have written, and false for that of the gateway's actor. */
+                shared?: boolean;
             };
             header?: never;
             path: {
@@ -1986,89 +1969,6 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PayloadErasure"];
-                };
-            };
-            "4XX": components["responses"]["Error"];
-            "5XX": components["responses"]["Error"];
-        };
-    };
-    get_private_message: {
-        parameters: {
-            query?: {
-                /** @description By default the gateway's actor. */
-                author?: components["schemas"]["Digest"] | string;
-            };
-            header?: never;
-            path: {
-                key: number;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description Success. */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Message"];
-                };
-            };
-            "4XX": components["responses"]["Error"];
-            "5XX": components["responses"]["Error"];
-        };
-    };
-    put_private_message: {
-        parameters: {
-            query?: {
-                request_id?: components["schemas"]["RequestId"];
-            };
-            header?: never;
-            path: {
-                key: number;
-            };
-            cookie?: never;
-        };
-        requestBody: {
-            content: {
-                "application/json": components["schemas"]["NewPrivateMessage"];
-            };
-        };
-        responses: {
-            /** @description Success. */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Committed"];
-                };
-            };
-            "4XX": components["responses"]["Error"];
-            "5XX": components["responses"]["Error"];
-        };
-    };
-    delete_private_message: {
-        parameters: {
-            query?: {
-                request_id?: components["schemas"]["RequestId"];
-            };
-            header?: never;
-            path: {
-                key: number;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description Success. */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Committed"];
                 };
             };
             "4XX": components["responses"]["Error"];
