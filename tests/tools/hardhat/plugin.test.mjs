@@ -108,7 +108,7 @@ test("each configured account reads and estimates as itself, until Hardhat exits
   assert.ok(!requests.some(({ method }) => method === "eth_sendRawTransaction"));
   for (const text of [refusal.stack, token.interface.parseError(refusal.data).args[0]]) {
     assert.match(text, /access rules: .*The function is isLarge\(address\).* 'isLarge\(address\)=0x/);
-    assert.match(text, /--add --allow 'isLarge\(address holder\)=holder'\. To let this caller/);
+    assert.match(text, /--allow 'isLarge\(address holder\)=holder'\. To let this caller/);
     assert.doesNotMatch(text, /--open/);
   }
   assert.equal(token.interface.decodeFunctionResult("symbol", symbol)[0], "PLN");
@@ -164,7 +164,7 @@ test("a remote server gets logins only for the configured chain", async (t) => {
 
 test("the refusal of an action has no advice for a view", async () => {
   const [refusal] = await hardhat({ url: gateway }, [call("eth_call", first, "retire", 1)]);
-  assert.match(refusal.stack, /The function is retire\(uint256\).* --add --open 'retire\(uint256\)'/);
+  assert.match(refusal.stack, /The function is retire\(uint256\).* --open 'retire\(uint256\)'/);
   assert.doesNotMatch(refusal.stack, /=holder/);
 });
 

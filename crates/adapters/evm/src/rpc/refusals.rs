@@ -104,7 +104,7 @@ fn explanation(
         )
     } else if is_anonymous {
         format!(
-            "If the function is meant for everyone, its manager runs: synod contract protect {contract} --add --open '{function}'"
+            "If the function is meant for everyone, its manager runs: synod contract protect {contract} --open '{function}'"
         )
     } else {
         // A holder that asks about itself must not get the right to ask about all others.
@@ -116,18 +116,18 @@ fn explanation(
         if let Some(option) = for_own_account {
             text += &format!(
                 ". If the function shows one account's data, its manager admits only that account, as in: \
-                 synod contract protect {contract} --add --allow '{option}'"
+                 synod contract protect {contract} --allow '{option}'"
             );
         }
         if listed.is_none() && signature.is_none_or(|known| known == BURN_OWN_TOKENS) {
             text += &format!(
                 ". If it is no view, but an action that every account may take, its manager runs: \
-                 synod contract protect {contract} --add --open '{function}'"
+                 synod contract protect {contract} --open '{function}'"
             );
         }
         format!(
             "To let this caller pass any arguments, including other accounts, its manager runs: \
-             synod contract protect {contract} --add --allow '{function}={caller}'"
+             synod contract protect {contract} --allow '{function}={caller}'"
         )
     };
     Ok(format!("{text}. {remedy}"))

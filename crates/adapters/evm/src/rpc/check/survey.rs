@@ -97,29 +97,24 @@ impl Survey {
         Ok(())
     }
 
-    /// Most code compares its input with each selector. Vyper's builds for size keep them in a table, where only known ones can be found.
+    /// Most code compares its input with each selector. Vyper's builds for size keep them in a table, so only the ABI shows them all.
     fn find_selectors(&mut self, runner: &Runner<'_>, target: &Target, interface: &Interface) -> Result<(), Stop> {
         self.selectors = self.codes.iter().flat_map(|code| code::selectors(code)).collect();
-        for selector in &interface.declared {
-            if self.is_in_code(runner, *selector)? {
-                self.selectors.insert(*selector);
-            }
-        }
         let mut listed = BTreeSet::new();
+        let mut listed_in_code = BTreeSet::new();
         for function in target.functions.iter().filter(|function| !function.is_for_admins()) {
-            if let Subject::Function(selector) = function.subject
-                && self.is_in_code(runner, selector.into())?
-            {
-                listed.insert(selector.into());
+            let Subject::Function(selector) = function.subject else { continue };
+            listed.insert(Selector::new(selector));
+            if self.is_in_code(runner, selector.into())? {
+                listed_in_code.insert(Selector::new(selector));
             }
         }
+        // Rules may list only functions of a later upgrade. That says nothing against a list which the code does have.
+        let expected = if listed_in_code.is_empty() && self.selectors.is_empty() { &listed } else { &listed_in_code };
+        self.selectors.extend(&interface.declared);
         // If neither the code nor the ABI shows any function of the rules, they do not show the others either.
-        self.lacks_functions = if listed.is_empty() {
-            self.selectors.is_empty() && target.functions.iter().any(|function| function.subject != Subject::Receive)
-        } else {
-            self.selectors.is_disjoint(&listed)
-        };
-        self.selectors.extend(listed);
+        self.lacks_functions = !expected.is_empty() && self.selectors.is_disjoint(expected);
+        self.selectors.extend(listed_in_code);
         Ok(())
     }
 

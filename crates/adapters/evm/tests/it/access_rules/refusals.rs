@@ -7,7 +7,7 @@ fn a_refusal_names_its_function_and_a_command() {
     let mut world = new_world();
     let desk = world.protected_desk(&owner_rules());
     let (rival, caller) = (world.log_in(RIVAL, RIVAL), address(RIVAL));
-    let command = format!("synod contract protect {desk} --add");
+    let command = format!("synod contract protect {desk}");
     for (input, function) in [
         (holders_position(), POSITION_OF),
         (input("mint(address,uint256)", &[]), "mint(address,uint256)"),
@@ -49,8 +49,7 @@ fn the_refusal_of_a_closed_view_suggests_its_parameter() {
     let functions = json!({POSITION_OF: [], unnamed: [], pair: [], without_account[0]: [], without_account[1]: []});
     let desk = world.protected_desk(&json!({"readers": [actor(READER)], "functions": functions}));
     let holder = world.log_in(HOLDER, HOLDER);
-    // Without --add, the command would remove all other rules.
-    let advice = format!("admits only that account, as in: synod contract protect {desk} --add --allow");
+    let advice = format!("admits only that account, as in: synod contract protect {desk} --allow");
     for (input, option) in [
         (holders_position(), "positionOf(address owner)=owner"),
         (input(unnamed, &[]), "lockedAt(uint256, address holder)=holder"),

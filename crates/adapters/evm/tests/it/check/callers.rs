@@ -16,7 +16,7 @@ fn a_read_after_a_simulated_write_leaks() {
     report.assert_finds(&["leak duplicates"]);
     let finding = report.about("duplicates");
     assert_says(finding, "message", "after a listed caller's simulated write, its result depends on private storage");
-    assert_eq!(finding["call"]["text"], "upload(0, [1]), and then duplicates(0, 1)");
+    assert_eq!(finding["call"]["text"], "upload(0, [0]), and then duplicates(0, 1)");
     assert_eq!(report.total("functions"), 2);
 }
 

@@ -19,7 +19,7 @@ fn protect(chain: &mut Chain, contract: Address) -> Value {
     chain.protect(ISSUER, contract, &json!({"preset": "erc20", "readers": [ISSUER.id()]}));
     let rules = chain.result(RIVAL, "access_getRules", &json!([contract]))["rules"].take();
     assert_eq!(rules["readers"], json!([ISSUER.id()]));
-    // `protect --add` sends the added entries back, and none of them may count as missing.
+    // A second `protect` sends the added entries back, and none of them may count as missing.
     assert_eq!(chain.prepare_rules(ISSUER, contract, &rules)["rules"], rules);
     rules
 }
@@ -56,9 +56,7 @@ fn the_owner_upgrades_a_proxy_of_uups() {
     let [first, second] = [(); 2].map(|()| chain.deploy(ISSUER, "UupsShare", &arguments![UPGRADER.address()]));
     let proxy = chain.deploy(ISSUER, "PlainProxy", &arguments![first]);
     protect(&mut chain, proxy);
-    assert!(
-        call(&mut chain, RIVAL, &Message::new(proxy, "UPGRADE_INTERFACE_VERSION()", &[]))["result"].is_string()
-    );
+    assert!(call(&mut chain, RIVAL, &Message::new(proxy, "UPGRADE_INTERFACE_VERSION()", &[]))["result"].is_string());
     chain.send(UPGRADER, Message::new(proxy, UPGRADE, &arguments![second, ""]));
     assert_checked_and_closed(&mut chain, proxy);
 }
