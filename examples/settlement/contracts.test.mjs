@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, test } from "node:test";
 import { login, nameReader, protect } from "../../contracts/index.js";
 import { confirmed, deploy, ethers, refusal } from "./contracts.mjs";
-import { deployMarket, KYC_TOPIC } from "./market.mjs";
+import { callersInSuite, deployMarket, KYC_TOPIC } from "./market.mjs";
 
 /** @import { Contract, User } from "./contracts.mjs" */
 
@@ -84,8 +84,9 @@ describe("settlement", () => {
 
 describe("who may read", { skip: !isSynod && "anvil has no access rules" }, () => {
   before(async () => {
-    await protect(url, bond.target, { preset: "erc3643", readers: [issuer.address, settlement.target] });
-    await protect(url, cash.target, { preset: "erc20", readers: [settlement.target] });
+    for (const [contract, caller] of callersInSuite(market)) await protect(url, contract.target, { readers: [caller.target] });
+    await protect(url, bond.target, { readers: [issuer.address, settlement.target] });
+    await protect(url, cash.target, { readers: [settlement.target] });
   });
   startEachFromSnapshot();
 

@@ -64,6 +64,14 @@ export async function deployMarket(issuer, safe) {
 }
 
 /**
+ * @param {Market} market
+ * @returns {[Contract, Contract][]} Each helper of the ERC-3643 suite, with the contract that calls it.
+ */
+export function callersInSuite({ bond, registry, storage, topics, issuers, compliance }) {
+  return [[registry, bond], [compliance, bond], [storage, registry], [topics, registry], [issuers, registry]];
+}
+
+/**
  * Protects the settlement contract and the tokens with the command, and the rest of the suite from this script.
  * @param {User} issuer
  * @param {Safe} safe
@@ -76,8 +84,8 @@ export async function protectMarket(issuer, safe, market) {
   await show("synod contract protect $CASH --reader $SETTLEMENT", /.* is protected .*/);
 
   // Each contract of the suite admits the issuer, and the contract that calls it.
-  const { bond, registry, storage, topics, issuers, claimIssuer, compliance } = market;
-  for (const [contract, caller] of [[registry, bond], [compliance, bond], [storage, registry], [topics, registry], [issuers, registry]]) {
+  const { bond, claimIssuer } = market;
+  for (const [contract, caller] of callersInSuite(market)) {
     // The bond has no rules yet, which causes a warning. The assertion below shows that none remains.
     await protect(issuer.gateway, contract.target, { readers: [safe.address, caller.target] }, { onWarning() {} });
   }

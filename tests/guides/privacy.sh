@@ -47,6 +47,8 @@ synod contract show "$contract" --rules >printed.toml
 synod contract protect "$contract" --rules printed.toml
 printf 'preset = "erc20"\n[events]\n"Transfer(address, address, uint256)" = []\n' >unindexed.toml
 fails_with '^indexed: Transfer' synod contract protect "$contract" --rules unindexed.toml
+follow develop/access-rules 'contract open' ADDRESS "$contract --yes"
+eventually prints '^[1-9]' read_as_rival
 
 # The block is a transcript: drop its prompts, and compare its output.
 shown='co-signed by 3 of 3 voters'
