@@ -87,7 +87,9 @@ impl<'a> Scratch<'a> {
         if self.known_balances.contains(&address) {
             return Ok(false);
         }
-        self.viewer.is_balance_hidden(&self.store, address, &self.basic_ref(address)?.unwrap_or_default())
+        // An earlier simulated call may have created a contract. But an override of the code does not make an account one.
+        let account = if self.is_blind { self.committed_info(address)? } else { self.basic_ref(address)? };
+        self.viewer.is_balance_hidden(&self.store, address, &account.unwrap_or_default())
     }
 
     /// Whether `address` is an EntryPoint with its preset, under which everyone reads all that it stores: deposits and nonces.

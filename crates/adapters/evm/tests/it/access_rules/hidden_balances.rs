@@ -1,4 +1,4 @@
-//! A hidden balance or slot is an error, and never zero.
+//! A hidden balance is an error, and never zero.
 
 use super::*;
 
@@ -29,6 +29,10 @@ fn a_funded_and_an_empty_account_get_the_same_error() {
             ("eth_getBalance", json!([address(account), "0x0"])),
             ("eth_call", json!([call])),
             ("eth_call", json!([call, "latest", {address(READER).to_string(): {"nonce": "0x1"}}])),
+            (
+                "eth_call",
+                json!([{"to": address(account)}, "latest", {address(account).to_string(): {"code": "0x4700"}}]),
+            ),
             ("debug_traceCall", json!([call, "latest", {"tracer": "callTracer"}])),
             ("eth_simulateV1", json!([{"blockStateCalls": [{"calls": [call]}]}])),
         ] {
@@ -68,15 +72,4 @@ fn an_existing_instance_gets_the_error_with_revision_5() {
     let mut world = new_world();
     world.network.configure(&latest_settings()).unwrap();
     world.assert_unauthorized(&org(RIVAL), "eth_getBalance", json!([address(HOLDER)]), "hidden");
-}
-
-#[test]
-fn a_former_delegation_keeps_its_storage_hidden() {
-    let mut world = new_world();
-    let slot = json!([address(HOLDER), "0x0"]);
-    assert_eq!(world.result(&org(RIVAL), "eth_getStorageAt", slot.clone()), json!(B256::ZERO));
-    let delegate = world.notes;
-    world.delegate(HOLDER, delegate);
-    world.delegate(HOLDER, Address::ZERO);
-    world.assert_unauthorized(&org(RIVAL), "eth_getStorageAt", slot, "hidden");
 }

@@ -72,7 +72,8 @@ fn the_storage_of_a_former_delegate_stays_hidden() {
     world.transact(HOLDER, holder, set_position(holder, POSITION));
     world.delegate(HOLDER, Address::ZERO);
     let overrides = json!({holder.to_string(): {"code": compiled_desk("runtime")}});
-    assert_eq!(call_with(&mut world, holder, holders_position(), overrides)["result"], json!(B256::ZERO));
+    assert_eq!(call_with(&mut world, holder, holders_position(), overrides)["error"]["code"], UNAUTHORIZED);
+    world.assert_unauthorized(&org(RIVAL), "eth_getStorageAt", json!([holder, "0x0"]), "hidden");
 }
 
 #[test]
