@@ -180,12 +180,12 @@ export interface Protection {
    * With `hidden views`, the contract takes all transactions, but answers only the views that the rules list.
    */
   source: "contract" | "deployment" | "hidden views" | "code" | null;
-  /** Whether each new contract of the instance starts closed. */
-  closesContracts: boolean;
+  /** Whether each new contract of the instance starts closed. Otherwise, this key and the next two are missing. */
+  closesContracts?: boolean;
   /** Whether the contract can create contracts that would start closed. */
-  isFactory: boolean;
+  isFactory?: boolean;
   /** Whether the contracts that it creates are public. */
-  createsPublicContracts: boolean;
+  createsPublicContracts?: boolean;
   /** A principal, or `none` if only a vote can change the rules. */
   manager: string;
   /** Whether members have set the rules by vote. The manager then cannot change them. */

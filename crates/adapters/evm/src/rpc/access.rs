@@ -76,20 +76,23 @@ fn get_rules(reader: &Reader<'_>, contract: Address) -> Result<Value, RpcError> 
         NONE.to_owned()
     };
     let code_hash = reader.store.running_code_hash(contract)?;
-    Ok(json!({
+    let mut answer = json!({
         "codeHash": code_hash.map(|hash| hash.to_string()),
         "enforced": options.is_enforced,
         "constantGas": options.has_constant_gas,
-        "closesContracts": options.closes_contracts(),
-        "isFactory": options.closes_contracts() && is_factory(reader, contract)?,
-        "createsPublicContracts": records.offspring(contract)? == Some(Offspring::Public),
         "manager": manager,
         "pinned": management.is_pinned,
         "hasEventRule": code_hash.is_some() && advice::has_event_rule(reader, contract)?,
         "warnings": advice::warnings(reader, &options, contract, rules.as_ref().filter(|_| !hides_only_views))?,
         "source": source,
         "rules": rules,
-    }))
+    });
+    if options.closes_contracts() {
+        answer["closesContracts"] = true.into();
+        answer["isFactory"] = is_factory(reader, contract)?.into();
+        answer["createsPublicContracts"] = (records.offspring(contract)? == Some(Offspring::Public)).into();
+    }
+    Ok(answer)
 }
 
 /// Whether the code of `contract`, or that of its implementation (ERC-1967), can create a contract.

@@ -48,7 +48,7 @@ fn members_decide_when_steps_begin() {
     for (path, body) in [("main/steps", part(0, 0, &[], None)), ("main/root", Vec::new())] {
         assert_eq!(network.refused(Method::Post, path, &body).1, "RevisionTooOld");
     }
-    assert!(network.configure(&json!({"instances": [], "revision": 5})).unwrap_err().contains("from 1 to 4"));
+    assert!(network.configure(&json!({"instances": [], "revision": 6})).unwrap_err().contains("from 1 to 5"));
     let adapter = (synod_evm::kit().adapter)();
     assert_eq!(adapter.protocol_needed(br#"{"instances": [], "revision": 2}"#), 5);
 }

@@ -112,7 +112,7 @@ fn word_of(chain: &mut Chain, message: &Message) -> B256 {
     serde_json::from_value(chain.result(ISSUER, "eth_call", &json!([call_object(Address::ZERO, message)]))).unwrap()
 }
 
-/// From revision 5 on, no organisation manages a smart account, whoever creates it.
+/// From revision 5 on, no organisation manages any smart account.
 fn chain_of_revision_4() -> Chain {
     let instance = json!({"name": "main", "chain_id": CHAIN_ID, "access": {"start_closed": true}});
     Chain::with(&json!({"policy": "confidential", "revision": 4, "instances": [instance]}))

@@ -53,7 +53,7 @@ pub struct Protection {
     pub code_hash: Option<B256>,
     pub enforced: bool,
     pub constant_gas: bool,
-    /// Whether each new contract of the instance starts closed. Nodes of release 0.3.0 omit this key and the next two.
+    /// Whether each new contract of the instance starts closed. Otherwise, nodes omit this key and the next two.
     #[serde(default)]
     pub closes_contracts: bool,
     /// Whether the contract can create contracts that would start closed.
