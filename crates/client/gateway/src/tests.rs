@@ -198,10 +198,11 @@ async fn oversized_bodies_are_refused() {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let large = format!(r#"{{"id":1,"params":["{}"]}}"#, "a".repeat(5 << 20));
     assert_eq!(ask(&mut stream, "POST", "", large.as_bytes()).await.status, 200);
-    assert_eq!(node.seen()[0].body.len(), large.len());
     let answer = ask(&mut stream, "POST", "", &vec![b' '; (8 << 20) + 1]).await;
     assert_eq!((answer.status, &answer.json()["error"]["code"]), (413, &json!(-32_005)));
-    assert_eq!(node.seen().len(), 1);
+    // After a second, the gateway also asks for the leader, without a body.
+    let sizes = Vec::from_iter(node.seen().iter().map(|request| request.body.len()).filter(|size| *size > 0));
+    assert_eq!(sizes, [large.len()]);
 }
 
 #[tokio::test]

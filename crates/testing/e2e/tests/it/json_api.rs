@@ -169,7 +169,8 @@ fn programs_write_read_and_prove() {
 
 #[test]
 fn certified_receipts_are_verified_across_a_handover() {
-    let sandbox = Sandbox::with_arguments(&["--cosigned", "--signed-requests=false", "--nodes", "5"]);
+    let sandbox =
+        Sandbox::with_arguments(&["--cosigned", "--signed-requests=false", "--nodes=5", "--policy=transparent"]);
     let api = Api::start(&sandbox, "members/member-1", &["--api"]);
     let status = sandbox.synod(&["node", "status", "--json"]).json();
     let first = status["nodes"][0]["cosigners"]["first"].as_str().unwrap();
