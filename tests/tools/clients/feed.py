@@ -189,7 +189,8 @@ def main():
     for only in ["logs", "log/7", "evm/absent", "evm/main/0x12", "governance/votes", "log,", "corda"]:
         assert code_of(after="now", only=[only]) == "QueryNotValid", only
     write_others(-1, written)
-    shell(f"synod backup backup --node {wait_for('a node leads', leader)['dir']}")
+    # Only this node has the payload of member 1, which will run the recovered node.
+    shell(f"synod backup backup --node {NETWORK}/node-1")
 
     survive_kills(port, written)
     assert printed("member-1") == written

@@ -19,7 +19,8 @@ fn typescript_package_writes_votes_and_verifies() {
 
 #[test]
 fn the_feed_survives_kills_and_reports_a_recovery() {
-    check(&synod_tools::clients(), "feed");
+    // All members follow the events of the participant's contracts.
+    check_in(&Sandbox::with_arguments(&["--policy", "transparent"]), &synod_tools::clients(), "feed");
 }
 
 #[test]
@@ -28,8 +29,12 @@ fn schemathesis_has_only_explained_findings() {
 }
 
 fn check(tools: &Path, arguments: &str) {
+    check_in(&Sandbox::start(), tools, arguments);
+}
+
+fn check_in(sandbox: &Sandbox, tools: &Path, arguments: &str) {
     let script = synod_tools::source("clients/run.sh");
     let cast = quoted(&synod_tools::npm().join("node_modules/.bin"));
     let line = format!("PATH=$PATH:{cast} bash {} {} {arguments} 2>&1", quoted(&script), quoted(tools));
-    eprintln!("{}", Sandbox::start().shell(&line).succeeded().stdout);
+    eprintln!("{}", sandbox.shell(&line).succeeded().stdout);
 }
