@@ -113,8 +113,8 @@ fn word_of(chain: &mut Chain, message: &Message) -> B256 {
 }
 
 /// From revision 5 on, no organisation manages any smart account.
-fn chain_of_revision_4() -> Chain {
-    let instance = json!({"name": "main", "chain_id": CHAIN_ID, "access": {"start_closed": true}});
+fn chain_of_revision_4(access: &Value) -> Chain {
+    let instance = json!({"name": "main", "chain_id": CHAIN_ID, "access": access});
     Chain::with(&json!({"policy": "confidential", "revision": 4, "instances": [instance]}))
 }
 
@@ -260,7 +260,7 @@ fn the_simulation_of_a_bundle_is_never_a_preview() {
 /// A rival's token could make such a call while a bank's factory asks it for its name.
 #[test]
 fn an_earlier_bundle_takes_no_contract_from_its_manager() {
-    let mut chain = chain_of_revision_4();
+    let mut chain = chain_of_revision_4(&json!({}));
     let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
     let factory = chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![entry_point]);
     let prober = chain.deploy(ISSUER, "Prober", &[]);
@@ -300,7 +300,7 @@ fn the_stand_in_fits_each_version() {
 
 #[test]
 fn a_bundler_does_not_manage_the_wallets_from_its_factory() {
-    let mut chain = chain_of_revision_4();
+    let mut chain = chain_of_revision_4(&json!({"start_closed": true}));
     let entry_point = chain.deploy(RIVAL, "EntryPoint7", &[]);
     let factory = chain.deploy(RIVAL, "SimpleAccountFactory7", &arguments![entry_point]);
     chain.protect(
