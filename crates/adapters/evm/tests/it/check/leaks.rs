@@ -79,7 +79,8 @@ fn a_view_that_is_opened_on_purpose_is_no_leak() {
 #[test]
 fn a_table_of_selectors_needs_the_abi() {
     let mut chain = new_chain();
-    let auction = protected(&mut chain, "Tabled", &[], &json!({"functions": {"wouldWin(uint256)": ["everyone"]}}));
+    let auction = chain.deploy(ISSUER, "Tabled", &[]);
+    chain.result(ISSUER, "access_setRules", &json!([auction, {"functions": {"wouldWin(uint256)": ["everyone"]}}]));
     let foreign = json!([{"type": "function", "name": "name"}]);
     for abi in [Value::Null, foreign] {
         check_as(&mut chain, ISSUER, auction, json!({"abi": abi})).assert_finds(&["incomplete the contract's views"]);
