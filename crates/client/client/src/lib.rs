@@ -48,6 +48,7 @@ mod receipt;
 mod request;
 mod response;
 mod service;
+mod service_certificates;
 mod signing_window;
 mod socket;
 mod status;
@@ -72,7 +73,8 @@ pub use proofs::ReportedProof;
 pub use receipt::{Certification, ReceiptError, Service, Verification, verify_receipt};
 pub use request::{Method, Request};
 pub use response::{ErrorBody, Response};
-pub use service::{KnownKey, NodeKeyReport, ServiceCertificates, ServiceInForce};
+pub use service::{KnownKey, NodeKeyReport, ServiceInForce};
+pub use service_certificates::ServiceCertificates;
 pub use status::{
     ActorUsage, CertificateExpiring, CosignerDigests, DamagedFile, Growth, NodeLink, NodeProtocol, NodeStatus,
     NodeWorker, Outcome, SettingsRefused, StateUsage, Trend, WrongClock,

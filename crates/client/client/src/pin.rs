@@ -9,14 +9,13 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustls_pki_types::CertificateDer;
 use synod_crypto::Certificate;
 use tempfile::NamedTempFile;
 
-use crate::client::lock;
 use crate::{Service, ServiceCertificates};
 
 /// The pin of a client, and of all clients that derive from it.
@@ -37,7 +36,7 @@ impl ServicePin {
     }
 
     pub(crate) fn certificate(&self) -> CertificateDer<'static> {
-        lock(&self.certificate).clone()
+        self.lock().clone()
     }
 
     pub(crate) fn generation(&self) -> u64 {
@@ -55,7 +54,7 @@ impl ServicePin {
 
     /// Pins `certificate`, which the user has chosen.
     pub(crate) fn set(&self, certificate: CertificateDer<'static>) {
-        self.replace(lock(&self.certificate), certificate);
+        self.replace(self.lock(), certificate);
     }
 
     /// Whether the service's file makes verifiers demand the certificate of voters.
@@ -70,13 +69,18 @@ impl ServicePin {
     /// # Errors
     /// If the file cannot be replaced. The client has the new pin all the same.
     pub(crate) fn advance(&self, confirmed: &ServiceCertificates) -> Result<(), (&Path, io::Error)> {
-        let pinned = lock(&self.certificate);
+        let pinned = self.lock();
         if !Certificate::from_der(pinned.to_vec()).is_ok_and(|pinned| confirmed.supersedes(&pinned)) {
             return Ok(());
         }
         self.replace(pinned, confirmed.certificate.to_pki());
         let Some(path) = &self.file else { return Ok(()) };
         store(path, confirmed).map_err(|error| (path.as_path(), error))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, CertificateDer<'static>> {
+        // No code under this lock can panic in the middle of a change.
+        self.certificate.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn replace(&self, mut pinned: MutexGuard<'_, CertificateDer<'static>>, certificate: CertificateDer<'static>) {
