@@ -6,9 +6,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use synod_client::{Service, service_text};
 use synod_crypto::sha256;
 
-use crate::command::receipt;
 use crate::failure::{Failure, Hint};
 
 /// The name of the file, in the network's directory.
@@ -70,7 +70,7 @@ pub fn read(network: &Path) -> Result<Option<FoundUrl>, Failure> {
 }
 
 fn first_key_digest(network: &Path) -> Result<String, Failure> {
-    let first_key = receipt::service(None, Some(network))?.first_key();
+    let first_key = Service::from_pem(&service_text(network)?).and_then(|service| service.first_key());
     let first_key = first_key.hint("set the service's certificate in the network file")?;
     Ok(sha256(&[&first_key.to_spki_der()]).to_hex())
 }
