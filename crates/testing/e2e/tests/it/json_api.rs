@@ -194,7 +194,9 @@ fn certified_receipts_are_verified_across_a_handover() {
     let after = wait_until("four voters certify", || {
         Some(api.get(&format!("{}?cosigners={first}", write()))).filter(|found| found["verified"]["voters"] == 4)
     });
-    api.verify(&after, &options);
+    // The service key rotates when an operator leaves.
+    sandbox.shell("synod node service --out $SYNOD_DIR/later.crt").succeeded();
+    api.verify(&after, &format!("{options} --service later.crt"));
     let later = after["verified"]["cosigners"].as_str().unwrap();
     api.refuses(&format!("GET {before}?cosigners={later}"), Value::Null, 422, "CertificateNotValid");
 }
