@@ -52,7 +52,7 @@ async function checkVote(page) {
   await page.getByRole("button", { name: "Submit an example" }).click();
   await page.getByRole("button", { name: "Accept as member-1" }).click();
   await page.getByText("1 for, 0 against, 2 needed to accept").waitFor();
-  assert.match(await page.locator("ins").innerText(), /18253611008/);
+  assert.match(await page.locator("ins").innerText(), /2147483648/);
   await inspect(page, "proposal");
 
   // The deciding vote needs only the keyboard.
@@ -73,7 +73,7 @@ async function checkVote(page) {
   assert.match(await page.locator("#history").innerText(), /accepted.*member-[13] for, member-[13] for/s);
   await inspect(page, "proposals");
   await visit(page, "Constitution");
-  await page.getByText("17 GiB").waitFor();
+  await page.getByText("2 GiB").waitFor();
   await inspect(page, "constitution");
 }
 
@@ -140,7 +140,7 @@ async function checkAudit(t, sandbox) {
   for (const file of ["audit.html", "again.html"]) synod(sandbox, "ledger", "audit", "ledger", "--key", key, "--html", file);
   assert.equal(readFileSync("audit.html", "utf8"), readFileSync("again.html", "utf8"));
   const page = await open(t, pathToFileURL("audit.html").href);
-  assert.match(await page.locator("main").innerText(), /"member-3" accepts proposal 1.*proposal 1 accepted.*17 GiB/s);
+  assert.match(await page.locator("main").innerText(), /"member-3" accepts proposal 1.*proposal 1 accepted.*2 GiB/s);
   await inspect(page, "audit");
 }
 
@@ -275,7 +275,7 @@ async function checkAuditor(sandbox, [sender, member], gateway) {
   assert.equal(await shown(".settings ins"), `+ auditors = ["${west}"]`);
   await inspect(member.page, "settings");
   await visit(member.page, "Constitution");
-  assert.match(await shown("#adapters"), /policy = "confidential".*auditors\[0\] = "west"/s);
+  assert.match(await shown("#adapters"), /revision = \d+.*auditors\[0\] = "west"/s);
 
   const { console_url } = await gateway("desk");
   const path = `ledger/main/transactions/${sender.receipt.hash}`;
