@@ -5,7 +5,6 @@ use std::net::Ipv4Addr;
 use synod_client::Network;
 use synod_gateway::{Access, Gateway};
 
-use super::development::DevelopmentChain;
 use crate::failure::Failure;
 use crate::local_network::NetworkDir;
 
@@ -41,9 +40,9 @@ pub async fn gateways(dir: &NetworkDir, access: &Access) -> Result<Vec<(MemberUr
     Ok(gateways)
 }
 
-/// The members' URLs at the development chain.
-pub fn at_development_chain(dir: &NetworkDir, chain: &DevelopmentChain) -> Vec<MemberUrl> {
-    names(dir).into_iter().filter_map(|name| Some(MemberUrl { url: chain.url_of(&name)?, name })).collect()
+/// The members' URLs at a server that needs no gateways. `url_of` returns the URL for a name.
+pub fn urls(dir: &NetworkDir, url_of: impl Fn(&str) -> Option<String>) -> Vec<MemberUrl> {
+    names(dir).into_iter().filter_map(|name| Some(MemberUrl { url: url_of(&name)?, name })).collect()
 }
 
 /// A sandbox with the key of a real organisation lends no other identity.

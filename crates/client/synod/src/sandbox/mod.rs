@@ -74,7 +74,7 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
     let access = access(&dir, &args);
     let chain = chain.map(|chain| chain.start(&dir, &network, access.clone())).transpose()?;
     let (members, mut gateways): (Vec<_>, Vec<_>) = match &chain {
-        Some(chain) => (members::at_development_chain(&dir, chain), Vec::new()),
+        Some(chain) => (members::urls(&dir, |name| chain.url_of(name)), Vec::new()),
         None => members::gateways(&dir, &access).await?.into_iter().unzip(),
     };
     let killer = Killer::default();
