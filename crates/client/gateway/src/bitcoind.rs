@@ -1,5 +1,6 @@
 //! The JSON-RPC of Bitcoin Core.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -48,6 +49,13 @@ impl Bitcoind {
             reader: BackgroundReader::default(),
             client: Client::builder(TokioExecutor::new()).build_http(),
         })
+    }
+
+    /// Whether the connection stays on this machine.
+    pub fn is_local(&self) -> bool {
+        let host = self.url.host().unwrap_or_default();
+        let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+        host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.to_canonical().is_loopback())
     }
 
     /// Calls a method. An error is a sentence.
@@ -101,3 +109,22 @@ const RESPONSE_BYTES_MAX: usize = 10 << 20;
 
 /// How long bitcoind may take. It does not answer while it writes its cache to disk.
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_loopback_is_local() {
+        for (host, expected) in [
+            ("127.0.0.1", true),
+            ("[::1]", true),
+            ("localhost", true),
+            ("192.0.2.1", false),
+            ("localhost.example", false),
+        ] {
+            let bitcoind = Bitcoind::new(&format!("http://{host}:8332"), "cookie".into()).unwrap();
+            assert_eq!(bitcoind.is_local(), expected, "{host}");
+        }
+    }
+}

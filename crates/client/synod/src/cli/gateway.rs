@@ -32,7 +32,8 @@ pub struct GatewayArgs {
     /// Also serve Corda 5's uniqueness service on this port; 0 selects a free one.
     #[arg(long, value_name = "PORT")]
     pub corda_port: Option<u16>,
-    /// Relay between the adapter bitcoin and the JSON-RPC of this bitcoind, such as http://127.0.0.1:8332.
+    /// Relay between the adapter bitcoin and the JSON-RPC of this bitcoind, such as http://127.0.0.1:8332. Addresses other than
+    /// loopback need --behind-proxy.
     #[arg(long, value_name = "URL", requires = "bitcoind_cookie")]
     pub bitcoind: Option<String>,
     /// The file .cookie of that bitcoind, or another file with USER:PASSWORD.
@@ -41,7 +42,7 @@ pub struct GatewayArgs {
     /// The address to listen on. Addresses other than loopback need --tls or --behind-proxy.
     #[arg(long, default_value = "127.0.0.1", value_name = "ADDRESS")]
     pub listen: IpAddr,
-    /// Serve plain HTTP beyond loopback, because a proxy ends TLS, and only that proxy can reach the gateway.
+    /// Use plain HTTP beyond loopback, also to bitcoind, because a proxy encrypts it, and only that proxy can reach the gateway.
     #[arg(long, env = "SYNOD_BEHIND_PROXY")]
     pub behind_proxy: bool,
     /// Allow web pages of this origin, such as https://wallet.example; * allows all. Default: none, because any page
@@ -54,7 +55,7 @@ pub struct GatewayArgs {
     pub allow_host: Vec<String>,
     /// Keep the token in this file, which the gateway creates if it does not exist. Clients put the token into the URL, as in
     /// http://127.0.0.1:8545/TOKEN. The gateway prints it only to a terminal, or with --json [default: a file beside the network
-    /// file, one for each identity and set of rights; none with --users].
+    /// file, one for each identity and set of rights, ports and API parts; none with --users].
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// Give the token the right to change and check the access rules of the organisation's contracts, as a deployment script needs.

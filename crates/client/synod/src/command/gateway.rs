@@ -45,7 +45,9 @@ pub async fn gateway(mut args: GatewayArgs, json: bool) -> Result<(), Failure> {
     let abis = load_abis(&args.abis)?;
     let nodes = &args.network.network;
     let network_file = if nodes.is_dir() { nodes.join(NETWORK_FILE) } else { nodes.clone() };
-    args.network.identity = args.network.identity.or_else(|| identity::beside_desk(&network_file));
+    if args.network.identity.is_none() {
+        args.network.identity = identity::beside_desk(&network_file, args.tls.as_deref())?;
+    }
     let network = args.network.load()?;
     let api = api_parts(args.api.as_deref());
     let may_vote = api.contains(&ApiPart::Signing);
@@ -55,7 +57,7 @@ pub async fn gateway(mut args: GatewayArgs, json: bool) -> Result<(), Failure> {
             "add --identity desk, or let callers sign with --api governance",
         ));
     }
-    let [rpc_token, console_token] = open_tokens(&args, may_vote, &network_file, &network.identity)?;
+    let [rpc_token, console_token] = open_tokens(&args, &api, &network_file, &network.identity)?;
     let token = rpc_token.as_ref().map(|file| file.token.clone());
     let access = Access { origins, hosts, token, may_manage: args.manage };
     let certificate = args.tls.map(ServerCertificate::load).transpose()?;
@@ -67,6 +69,12 @@ pub async fn gateway(mut args: GatewayArgs, json: bool) -> Result<(), Failure> {
     let bitcoind = args.bitcoind.zip(args.bitcoind_cookie).map(|(url, cookie)| Bitcoind::new(&url, cookie));
     let bitcoind =
         bitcoind.transpose().hint("write --bitcoind http://127.0.0.1:8332, and the login in --bitcoind-cookie")?;
+    if bitcoind.as_ref().is_some_and(|bitcoind| !bitcoind.is_local()) && !args.behind_proxy {
+        return Err(Failure::new(
+            "--bitcoind is not on loopback, so its login would cross the network unencrypted",
+            "use the local end of a tunnel, or add --behind-proxy if a proxy encrypts that connection",
+        ));
+    }
     let mut gateway = Gateway::bind((args.listen, args.rpc_port).into(), network.clone(), access).await?;
     let on_listen = |port: Option<u16>| port.map(|port| (args.listen, port).into());
     for (protocol, address, option) in [
@@ -149,22 +157,26 @@ fn api_parts(listed: Option<&[ApiPart]>) -> Vec<ApiPart> {
 /// The token of the gateway, unless logins take its place, and that of the console, if there is one.
 fn open_tokens(
     args: &GatewayArgs,
-    may_vote: bool,
+    api: &[ApiPart],
     network_file: &Path,
     identity: &Identity,
 ) -> Result<[Option<TokenFile>; 2], Failure> {
-    let open = |option: &str, named: Option<&Path>, purpose: &str| {
-        TokenFile::open(option, named, &network_file.with_file_name(default_name(purpose, identity)?))
+    let open = |option: &str, named: Option<&Path>, purpose: &str, services: &[&str]| {
+        TokenFile::open(option, named, &network_file.with_file_name(default_name(purpose, services, identity)?))
     };
-    let purpose = match (args.manage, may_vote) {
+    let ports = [("tessera", args.tessera_port), ("sawtooth", args.sawtooth_port), ("corda", args.corda_port)];
+    let mut services = Vec::from_iter(ports.into_iter().filter(|(_, port)| port.is_some()).map(|(name, _)| name));
+    services.extend(ApiPart::ALL.iter().filter(|part| api.contains(part)).map(|part| part.name()));
+    let purpose = match (args.manage, api.contains(&ApiPart::Signing)) {
         (false, false) => "gateway",
         (true, false) => "manage",
         (false, true) => "vote",
         (true, true) => "manage-vote",
     };
     let needs_token = args.users.is_none() || args.token_file.is_some();
-    let rpc = needs_token.then(|| open("--token-file", args.token_file.as_deref(), purpose)).transpose()?;
-    let console = args.console.then(|| open("--console-token-file", args.console_token_file.as_deref(), "console"));
+    let rpc = needs_token.then(|| open("--token-file", args.token_file.as_deref(), purpose, &services)).transpose()?;
+    let console =
+        args.console.then(|| open("--console-token-file", args.console_token_file.as_deref(), "console", &[]));
     let console = console.transpose()?;
     if rpc.as_ref().zip(console.as_ref()).is_some_and(|(rpc, console)| rpc.token == console.token) {
         return Err(Failure::new("the console has the token that wallets get", "use another --console-token-file"));

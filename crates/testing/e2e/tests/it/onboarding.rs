@@ -205,6 +205,18 @@ fn the_default_key_of_a_gateway_cannot_vote() {
     for machine in ["north", "edge"] {
         all.refuses(machine, "timeout 60 synod gateway --rpc-port 0 --api signing", "is that of a gateway");
     }
+
+    // Each of these gateways creates its token, and then stops for lack of a TLS certificate.
+    for options in ["", "--api log,feed", "--api feed,log", "--tessera-port 0"] {
+        all.refuses("edge", &format!("timeout 60 synod gateway --rpc-port 0 --tls missing {options}"), "missing.");
+    }
+    assert_eq!(all.at("edge", "cat *.token | sort -u").succeeded().stdout.lines().count(), 3);
+
+    // It never falls back to the key that can vote.
+    all.at("north", "cp desk.crt gateway.crt && cp desk.key gateway.key").succeeded();
+    all.refuses("north", "timeout 60 synod gateway --rpc-port 0", "was issued without --gateway");
+    all.at("north", "echo damaged > gateway.crt").succeeded();
+    all.refuses("north", "timeout 60 synod gateway --rpc-port 0", "gateway.crt");
 }
 
 #[test]

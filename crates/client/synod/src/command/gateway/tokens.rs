@@ -1,7 +1,7 @@
 //! The files with a gateway's tokens.
 //!
-//! Gateways may share a network file. So the name of a default file depends on the identity and on the rights, and a token never
-//! opens a gateway that gives it more.
+//! Gateways may share a network file. So the name of a default file depends on the identity, the rights and the services, and
+//! a token never opens a gateway that gives it more.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -47,12 +47,14 @@ impl TokenFile {
 }
 
 /// The default name of a token's file, such as `gateway-1f0c9a2e7b44d311.token`. A renewed certificate keeps it.
-pub(super) fn default_name(purpose: &str, identity: &Identity) -> Result<String, Failure> {
+///
+/// `services` names what the token opens besides Ethereum's JSON-RPC, always in the same order.
+pub(super) fn default_name(purpose: &str, services: &[&str], identity: &Identity) -> Result<String, Failure> {
     let chain = identity.certificates().iter().take(2).map(|der| Certificate::from_der(der.to_vec()));
     let chain: Vec<_> = chain.collect::<Result<_, _>>().hint("check the certificates of the identity")?;
     // A leaf gets a new key each year, but keeps its name and its issuer. A certificate without an issuer is its own.
     let (leaf, issuer) = chain.first().zip(chain.last()).expect("an identity has a certificate");
-    let digest = sha256(&[&issuer.spki_digest().0, &leaf.subject_der()]).to_hex();
+    let digest = sha256(&[&issuer.spki_digest().0, &leaf.subject_der(), services.join(",").as_bytes()]).to_hex();
     Ok(format!("{purpose}-{}.token", &digest[..16]))
 }
 
