@@ -57,14 +57,21 @@ class Project:
             assert port["host_ip"] == "127.0.0.1", f"{name} is published to other machines"
             args[args.index("--listen=0.0.0.0")] = "--listen=127.0.0.1"
             args[args.index(f"--rpc-port={port['target']}")] = f"--rpc-port={self.ports[name]}"
-        mounts = {mount["target"]: self.host.directory(mount["source"]) for mount in service["volumes"]}
+        volumes = [mount for mount in service["volumes"] if mount["type"] == "volume"]
+        mounts = {mount["target"]: self.host.directory(mount["source"]) for mount in volumes}
         return Container(name, [self.program, *args], mounts, service.get("environment", {}))
+
+    def secrets_of_gateway(self) -> list[str]:
+        """North's files and directories that only their owner can read, and that no mount hides from the gateway."""
+        covered = {mount["target"] for mount in self.services["gateway"]["volumes"]}
+        private = [path.name for path in self.host.directory("north").iterdir() if path.stat().st_mode & 0o004 == 0]
+        return [name for name in private if f"/north/{name}" not in covered]
 
     def gateway_url(self) -> str:
         log = self.host.log(self.processes["gateway"])
         match = re.search(r"JSON-RPC at (\S+)/TOKEN", log)
         assert match, "the gateway's log has no URL"
-        token = (self.host.directory("north") / "gateway.token").read_text().strip()
+        token = (self.host.directory("gateway") / "gateway.token").read_text().strip()
         assert token not in log, "the gateway's log has its token"
         return f"{match[1]}/{token}"
 
@@ -76,6 +83,7 @@ def main(program: str) -> None:
         assert {service["image"] for service in project.services.values()} == {f"localhost/synod:{version}"}
 
         project.up()
+        assert project.secrets_of_gateway() == ["gateway.key"], project.secrets_of_gateway()
         url = project.gateway_url()
         print("three nodes are ready, and the gateway wrote", call(f"{url}/v1/log/8", {"message": "sold"})["txid"])
 

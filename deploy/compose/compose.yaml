@@ -77,7 +77,7 @@ services:
     <<: *synod
     command:
       - gateway
-      - --nodes=/data/network.json
+      - --nodes=/north/network.json
       - --listen=0.0.0.0
       # The engine forwards the port from loopback only. To publish it to other machines, replace this option with --tls.
       - --behind-proxy
@@ -87,7 +87,13 @@ services:
       - --api
       - --console
       - --console-token-file=/data/console.token
-    volumes: ["north:/data"]
+    # Older engines cannot mount single files of a volume. So empty mounts cover all of North's secrets but gateway.key.
+    volumes:
+      - gateway:/data
+      - north:/north:ro
+      - /dev/null:/north/desk.key:ro
+      - /dev/null:/north/platform.key:ro
+      - empty:/north/node:ro,nocopy
     ports: ["127.0.0.1:${SYNOD_PORT:-8545}:8545"]
     # It starts only while a node responds.
     restart: on-failure
@@ -97,6 +103,9 @@ volumes:
   north:
   south:
   east:
+  # The gateway's tokens.
+  gateway:
+  empty:
   # The keys of the CAs and the share keys, which no node or gateway mounts.
   north-safe:
   south-safe:
