@@ -90,6 +90,11 @@ pub(crate) fn start(node: &Path, keep: endorsements::KeepCollateral) -> Result<(
     Ok(())
 }
 
+/// Whether the node in the directory `node` would start on another platform than software.
+pub(crate) fn is_measured(node: &Path) -> bool {
+    !matches!(measured(node), Ok(None))
+}
+
 /// What measures the node in the directory `node`. A device is no sign: in other VMs than ours, nothing measures this program.
 fn measured(node: &Path) -> Result<Option<Measured>, Failure> {
     match std::env::var_os(CONTAINER_CONTEXT) {

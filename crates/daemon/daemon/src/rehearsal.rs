@@ -6,6 +6,7 @@ use std::sync::RwLock;
 use std::thread;
 
 use synod_enclave::{Launcher, Loader};
+use synod_host::NodeConfig;
 use synod_types::ActorId;
 
 use crate::failure::{Failure, Hint};
@@ -13,6 +14,7 @@ use crate::host_failure::{THREADS, WORKER};
 use crate::node_dir::NodeDir;
 use crate::platform;
 use crate::provision::SlotKey;
+use crate::run::{self, RunOptions};
 
 pub use synod_enclave::Confinement;
 
@@ -48,6 +50,13 @@ pub fn read_keys(dir: &NodeDir) -> Result<Keys, Failure> {
 pub fn start_worker() -> Result<Confinement, Failure> {
     let worker = Loader::start(&Launcher::Process { requires_jail: false }, &[], None);
     Ok(worker.map_err(|error| format!("the worker does not start: {error}")).hint(WORKER)?.confinement())
+}
+
+/// Whether `synod node run` stops if it cannot jail its worker.
+pub fn requires_jail(dir: &NodeDir, config: &NodeConfig) -> bool {
+    let options =
+        RunOptions { dir: dir.clone(), supervised: false, in_sandbox: false, vm_disk: None, exit: std::process::exit };
+    run::requires_jail(&options, config, platform::is_measured(dir))
 }
 
 /// Runs as many threads at once as a node and its worker need at least.

@@ -156,7 +156,9 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         peers: known,
         adapters: kits.to_vec(),
         companions: companions.to_vec(),
-        launcher: Launcher::Process { requires_jail: requires_jail(options, &config, platform.kind()) },
+        launcher: Launcher::Process {
+            requires_jail: requires_jail(options, &config, platform.kind() != Tee::Software),
+        },
         ledger,
         snapshots: host.snapshot_interval().map(|interval| SnapshotSettings {
             interval,
@@ -349,8 +351,8 @@ fn start_again_unless(is_asked_to_stop: &watch::Receiver<bool>) -> Result<(), Fa
 
 /// Whether the node must stop if it cannot jail its worker. The host of a VM or of a measured platform controls the node's settings and
 /// arguments, so they do not count there.
-fn requires_jail(options: &RunOptions, config: &NodeConfig, platform: Tee) -> bool {
-    let distrusts_host = options.vm_disk.is_some() || platform != Tee::Software;
+pub(crate) fn requires_jail(options: &RunOptions, config: &NodeConfig, is_measured: bool) -> bool {
+    let distrusts_host = options.vm_disk.is_some() || is_measured;
     let is_waived = options.in_sandbox || config.unsafe_allow_unjailed_worker;
     distrusts_host || !is_waived
 }
@@ -537,7 +539,11 @@ mod tests {
                 vm_disk: vm_disk.map(PathBuf::from),
                 exit: std::process::exit,
             };
-            assert_eq!(requires_jail(&options, config, platform), expected, "{vm_disk:?} on {platform}");
+            assert_eq!(
+                requires_jail(&options, config, platform != Tee::Software),
+                expected,
+                "{vm_disk:?} on {platform}"
+            );
         }
     }
 }

@@ -69,15 +69,15 @@ pub(super) fn validity(name: &str, chain: &[Certificate], hint: &str) -> Finding
 }
 
 /// Whether a worker starts, and enters its jail.
-pub(super) fn worker(config: &NodeConfig) -> Finding {
+pub(super) fn worker(dir: &NodeDir, config: &NodeConfig) -> Finding {
     match rehearsal::start_worker() {
         Ok(Confinement { seccomp: true, .. }) => Finding::ok("worker", "it starts, and is jailed"),
         Ok(_) => {
             let hint = "use a kernel with seccomp filters, and allow the node the system calls seccomp and landlock_*";
-            if config.unsafe_allow_unjailed_worker {
-                Finding::new("worker", Outcome::Warning, "it starts, but is not jailed", hint)
-            } else {
+            if rehearsal::requires_jail(dir, config) {
                 Finding::new("worker", Outcome::Failed, "it cannot be jailed, so the node does not start", hint)
+            } else {
+                Finding::new("worker", Outcome::Warning, "it starts, but is not jailed", hint)
             }
         }
         Err(failure) => Finding::failed("worker", &failure),

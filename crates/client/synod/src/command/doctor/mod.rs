@@ -112,7 +112,7 @@ pub async fn doctor(args: DoctorArgs, json: bool) -> Result<ExitCode, Failure> {
         let (of_ledger, is_running) = storage::ledger(&dir, &config);
         findings.extend(of_ledger);
         findings.extend(limits);
-        findings.push(machine::worker(&config));
+        findings.push(machine::worker(&dir, &config));
         is_running
     };
     findings.extend(network::ports(&config, is_running).await);
