@@ -13,6 +13,20 @@ pub(crate) const MANAGING: [&str; 3] = [SET_RULES, SET_MANAGER, CHECK_RULES];
 /// The operations of the JSON API in which the gateway signs for its organisation.
 pub(crate) const VOTING: [&str; 2] = ["api_propose", "api_vote"];
 
+/// The names that the rules of users need for operations on messages, each after the name that follows from the operation's ID.
+///
+/// Up to release 0.3.0, the first name allowed only the messages that all actors share. So it must not open the organisation's own.
+const MESSAGE_RULES: [(&str, &str); 3] = [
+    ("api_put_message", "api_put_log_message"),
+    ("api_get_message", "api_get_log_message"),
+    ("api_delete_message", "api_delete_log_message"),
+];
+
+/// The name that rules need instead of `method`, if that one allows nothing.
+pub(crate) fn replacement(method: &str) -> Option<&'static str> {
+    MESSAGE_RULES.into_iter().find(|(former, _)| *former == method).map(|(_, current)| current)
+}
+
 /// Checks a JSON-RPC body that has come with the gateway's token, and without a login.
 pub(crate) fn check_token(access: &Access, body: &[u8]) -> Result<(), Refused> {
     if access.token.is_none() || access.may_manage {

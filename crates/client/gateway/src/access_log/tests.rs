@@ -99,7 +99,7 @@ async fn each_request_gets_one_line_without_content() {
         (0, "POST /$", "origin: https://$\r\n", CALL, json!(["ethereum", {}, "origin"])),
         (0, "POST /$/$/$", "", CALL, json!(["ethereum", {}, "invalid"])),
         (0, "$ /$", "", "", json!(["ethereum", {}, "invalid"])),
-        (0, "GET /$/v1/log/$", "", "", json!(["api", {"api_get_message": 1}, null])),
+        (0, "GET /$/v1/log/$", "", "", json!(["api", {"api_get_log_message": 1}, null])),
         (0, "GET /$/v1/payloads/$", "", "", json!(["api", {"api_get_payload": 1}, "disabled"])),
         (0, "GET /$/v1/$", "", "", json!(["api", {}, "invalid"])),
         (0, "GET /console/$/console.css", "", "", json!(["console", {"console_page": 1}, null])),

@@ -20,6 +20,15 @@ pub(super) fn routes() -> Vec<Route> {
     }
 }
 
+/// The paths of the packages of release 0.3.0, which must outlast the upgrade of their gateway. They never reach a shared message.
+pub(super) fn former_routes() -> Vec<Route> {
+    routes! { Some(ApiPart::Log);
+        PUT "/v1/private-log/{key}" => put_private_message, "Writes a message of the gateway's actor.";
+        GET "/v1/private-log/{key}" => get_private_message, "Reads a message that has an author.";
+        DELETE "/v1/private-log/{key}" => delete_private_message, "Deletes a message of the gateway's actor.";
+    }
+}
+
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct WriteAt {
@@ -126,6 +135,19 @@ async fn get_message(cx: Context<'_>, at: ReadAt, (): ()) -> Result<Message, Api
         Err(binary) => (Base64::encode(binary.as_bytes()), Encoding::Base64),
     };
     Ok(Message { message, encoding, as_of: TransactionId::of(response.txid)? })
+}
+
+async fn put_private_message(cx: Context<'_>, at: WriteAt, Json(new): Json<NewMessage>) -> Result<Committed, ApiError> {
+    let readers = Some(new.readers.unwrap_or_default());
+    put_message(cx, at, Json(NewMessage { readers, ..new })).await
+}
+
+async fn get_private_message(cx: Context<'_>, at: ReadAt, (): ()) -> Result<Message, ApiError> {
+    get_message(cx, ReadAt { shared: Some(false), ..at }, ()).await
+}
+
+async fn delete_private_message(cx: Context<'_>, at: DeleteAt, (): ()) -> Result<Committed, ApiError> {
+    delete_message(cx, DeleteAt { shared: Some(false), ..at }, ()).await
 }
 
 fn decode(message: String, encoding: &Encoding) -> Result<Vec<u8>, ApiError> {

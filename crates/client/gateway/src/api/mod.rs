@@ -100,6 +100,9 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     parts.into_iter().flat_map(|routes| routes()).collect()
 });
 
+/// Routes that still work, but are not in the OpenAPI document.
+static FORMER_ROUTES: LazyLock<Vec<Route>> = LazyLock::new(log::former_routes);
+
 /// Whether the path belongs to this API. An Ethereum instance may be named `v1`, but has none of these paths.
 pub(crate) fn serves(path: &str) -> bool {
     let rest = path.strip_prefix("/v1/");
@@ -112,7 +115,8 @@ pub(crate) const DOCUMENT: &str = "/openapi.json";
 /// Answers a request that it [`serves`].
 pub(crate) async fn answer(request: request::Request<'_>, state: &GatewayState) -> Answer {
     state.requests.fetch_add(1, Ordering::Relaxed);
-    let found: Vec<_> = ROUTES.iter().filter_map(|route| Some((route, route.parameters(request.path)?))).collect();
+    let routes = ROUTES.iter().chain(FORMER_ROUTES.iter());
+    let found: Vec<_> = routes.filter_map(|route| Some((route, route.parameters(request.path)?))).collect();
     if found.is_empty() {
         return ApiError::new(404, "NoSuchPath", "the API has no such path", "see /openapi.json").into();
     }
@@ -205,6 +209,16 @@ mod tests {
             assert!(!serves(path), "{path}");
         }
         assert!(ROUTES.iter().all(|route| serves(route.path)));
+    }
+
+    #[test]
+    fn a_rule_for_shared_messages_opens_no_private_ones() {
+        let names = Vec::from_iter(ROUTES.iter().chain(FORMER_ROUTES.iter()).map(Route::rule_name));
+        for verb in ["put", "get", "delete"] {
+            assert!(!names.contains(&format!("api_{verb}_message")));
+            assert!(names.contains(&format!("api_{verb}_log_message")));
+            assert!(names.contains(&format!("api_{verb}_private_message")));
+        }
     }
 
     #[test]

@@ -123,6 +123,7 @@ impl Route {
 
     /// The method that the rules for users must list.
     pub fn rule_name(&self) -> String {
-        format!("api_{}", self.name)
+        let name = format!("api_{}", self.name);
+        crate::rights::replacement(&name).map_or(name, str::to_owned)
     }
 }

@@ -192,6 +192,7 @@ mod tests {
             (".example", ".example ", "issuer: "),
             ("eth_*", "eth_*Filter", "rule 1: \"eth_*Filter\" is no method"),
             ("eth_*", "eth_call, eth_chainId", "is no method"),
+            ("eth_*", "api_get_message", "write api_get_log_message"),
             ("read", "read write", "is not one scope"),
             ("scp", "\"scp \"", "ends with a space"),
             ("wallets", "", "is empty"),

@@ -13,7 +13,7 @@ use synod_evm::jsonrpc::{Body, Request};
 use synod_types::limits::REQUEST_CALLS_MAX;
 
 use super::Refused;
-use crate::rights::{MANAGING, VOTING};
+use crate::rights::{MANAGING, VOTING, replacement};
 
 /// What the users with certain claims may do.
 #[derive(Clone, Deserialize)]
@@ -70,6 +70,11 @@ impl Rule {
             return Err(format!(
                 "{method:?} is no method: write each name in quotes of its own, with * only at its end"
             ));
+        }
+        for method in &self.methods {
+            if let Some(current) = replacement(method) {
+                return Err(format!("{method} allows nothing: write {current}, which includes private messages"));
+            }
         }
         if let Some((name, value)) = self.claims.iter().find(|(name, value)| lists_scopes(name) && value.contains(' '))
         {
@@ -331,7 +336,7 @@ mod tests {
             rule = [{ claims = {}, methods = ["*"] }, { claims = { groups = "board" }, methods = ["api_vote"] }]"#;
         let settings: Settings = toml::from_str(rules).unwrap();
         for (group, method, expected) in [
-            ("staff", "api_put_message", true),
+            ("staff", "api_put_log_message", true),
             ("staff", "api_vote", false),
             ("board", "api_vote", true),
             ("board", "api_propose", false),

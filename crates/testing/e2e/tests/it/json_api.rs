@@ -120,6 +120,13 @@ fn programs_write_read_and_prove() {
     api.ok("PUT /v1/groups/buyers", json!({"actors": [reader]}));
     assert_eq!(member.get(&private)["message"], "price");
 
+    // The packages of release 0.3.0 use these paths.
+    api.ok("PUT /v1/private-log/3", json!({"message": "offer", "readers": [reader]}));
+    assert_eq!(member.get("/v1/private-log/3?author=participant-1")["message"], "offer");
+    assert_eq!(api.get("/v1/private-log/3")["message"], "offer");
+    api.ok("DELETE /v1/private-log/3", Value::Null);
+    api.refuses("GET /v1/log/3", Value::Null, 404, "KeyNotFound");
+
     let deletion = format!("DELETE /v1/log/1?request_id={}", api.new_request_id());
     let deleted = api.ok(&deletion, Value::Null);
     api.refuses("GET /v1/log/1", Value::Null, 404, "KeyNotFound");
