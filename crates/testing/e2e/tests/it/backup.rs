@@ -137,6 +137,11 @@ fn a_recovery_takes_its_owners_payloads_from_all_copies() {
         done")
     .succeeded();
 
+    // The key of the owner's node opens its saved constitution too, and that of another node does not.
+    let approve = "synod recover approve plan.json --constitution first/constitution.toml --out by-node.json --yes";
+    assert!(at(&format!("{approve} --node node-2")).stderr.contains("opens only with"));
+    at(&format!("{approve} --node node-1")).succeeded();
+
     let refused = at("synod recover finish plan.json --ledger second --dir rescue 1.json 2.json");
     assert!(refused.status == 1 && refused.stderr.contains("only the new node's owner holds"), "{refused:?}");
     // Even root cannot create a file where a directory is. So the copy behaves as a read-only one would for a node.

@@ -187,7 +187,7 @@ fn copy_contents(
         contents.without_trailer.clone_from(sizes);
     }
     let payloads = payloads::update(source, target, &mut contents, &expected, copy.last.seqno);
-    let saved = state.map_or(Ok(()), |state| constitution::save(state, target));
+    let saved = state.map_or(Ok(()), |state| constitution::save(state, target, shortfalls));
     contents.has_constitution = target.listing().contains_key(constitution::FILE);
     // Also after a failure, so that the next backup need not repeat the work.
     let listed = contents.save(target);
