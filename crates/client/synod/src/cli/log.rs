@@ -9,12 +9,16 @@ use super::NetworkArgs;
 pub enum LogCommand {
     /// Store a message; print the id of its committed transaction.
     ///
-    /// Each actor has its own keys. Only you can read the message, unless you name readers with --reader or --group. They replace the
-    /// readers of your earlier message at that key.
+    /// Each actor has its own keys. Name the message's readers with --reader or --group. They replace the readers of your earlier
+    /// message at that key.
     ///
-    /// Until an older network has accepted synod proposal defaults, a message without readers is shared: all actors read and replace it.
+    /// Without readers, only you can read it, except in an older network that has not accepted synod proposal defaults. There, such a
+    /// message is shared: all actors read and replace it. To keep it to yourself there, name yourself with --reader.
     Put(LogPutArgs),
     /// Print a message: your own, or with --author that of another actor.
+    ///
+    /// In an older network that has not accepted synod proposal defaults, the default is the shared message, which any actor may have
+    /// written.
     Get(LogGetArgs),
     /// Delete a message of yours from the state; print the id of the committed transaction.
     ///

@@ -1,10 +1,13 @@
 //! `synod log put|get|delete|group`.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, ClientOptions, Outcome, Request};
 use synod_log::{EVERYONE, paths};
 use synod_types::{ActorId, TxId};
+use tokio::time::timeout;
 
 use crate::cli::{LogCommand, LogDeleteArgs, LogGetArgs, LogGroupArgs, LogPutArgs};
 use crate::command::governance::actor_ids;
@@ -31,7 +34,24 @@ async fn put(args: LogPutArgs, json: bool) -> Result<(), Failure> {
     readers.extend(everyone);
     readers.extend(args.group.iter().map(|name| format!("group:{name}")));
     let path = paths::write(args.key, (!readers.is_empty()).then_some(&readers[..]));
-    write(&client, Request::put(path, args.message), json.then(|| json!({"key": args.key}))).await
+    let answer = client.send(Request::put(path, args.message.clone())).await?;
+    print_txid(&answer, json.then(|| json!({"key": args.key})))?;
+    if readers.is_empty() && is_shared(&client, args.key, args.message.as_bytes(), answer.txid).await {
+        eprintln!("warning: key {} has this text as a shared message, which all actors can read and delete", args.key);
+        eprintln!("hint: until members accept synod proposal defaults, only a message with --reader is private");
+    }
+    Ok(())
+}
+
+/// Whether `message` is the shared one at `key`. The response to a plain path does not say which kind of message it has meant.
+async fn is_shared(client: &Client, key: u64, message: &[u8], at_least: Option<TxId>) -> bool {
+    let request = Request { at_least, ..Request::get(paths::at_key(key, Some(true))) };
+    let Ok(Ok(answer)) = timeout(SHARED_CHECK_TIME_MAX, client.send(request)).await else { return false };
+    if answer.is_success() {
+        return answer.body == message;
+    }
+    // A node before release 0.4.0 lacks this path, and shares each message without readers.
+    answer.error().is_some_and(|error| error.code == "PathUnknown")
 }
 
 async fn delete(args: &LogDeleteArgs, json: bool) -> Result<(), Failure> {
@@ -50,11 +70,7 @@ async fn set_group(args: LogGroupArgs, json: bool) -> Result<(), Failure> {
     let client = args.network.client()?;
     let actors = ids_of(&client, &args.actors).await?;
     let request = Request::put(format!("/app/log/groups/{}", args.name), actors.join(","));
-    write(&client, request, json.then(|| json!({"group": args.name, "actors": actors}))).await
-}
-
-async fn write(client: &Client, request: Request, json: Option<Value>) -> Result<(), Failure> {
-    print_txid(&client.send(request).await?, json)
+    print_txid(&client.send(request).await?, json.then(|| json!({"group": args.name, "actors": actors})))
 }
 
 /// Prints the transaction ID of a write: alone, or as a member of `json`.
@@ -88,6 +104,11 @@ async fn get(args: LogGetArgs, json: bool) -> Result<(), Failure> {
         }
         _ => error.into(),
     })?;
+    let is_default = args.author.is_none() && args.older.shared.is_none();
+    if is_default && answer.is_success() && is_shared(&client, args.key, &answer.body, answer.txid).await {
+        eprintln!("warning: key {} has this text as a shared message, which any actor may have written", args.key);
+        eprintln!("hint: --author and --shared=false read only messages that have an author");
+    }
     match answer.status {
         200 if json => {
             let txid = answer.txid.map(|txid| txid.to_string());
@@ -131,3 +152,6 @@ fn refused(answer: &synod_client::Response) -> Failure {
     let hint = answer.error().and_then(|error| error.hint).unwrap_or("check the network with synod node status".into());
     Failure::new(answer.summary(), hint)
 }
+
+/// The command has its result before it looks for a shared message, so it does not wait out an election for that.
+const SHARED_CHECK_TIME_MAX: Duration = Duration::from_secs(2);

@@ -36,9 +36,11 @@ fn an_older_network_gets_the_defaults_by_one_vote() {
     let accept =
         |id: &Value| run(&format!("for m in m1 m2 m3; do synod ballot submit {id} accept --identity $m || exit; done"));
 
-    run("synod log put --key 7 --message shared --identity m2").succeeded();
+    let shared = run("synod log put --key 7 --message shared --identity m2").succeeded();
+    assert!(shared.stderr.contains("which all actors can read"), "{shared:?}");
     run("synod log put --key 7 --message own --reader m3 && synod log delete --key 7 --shared=false").succeeded();
-    assert_eq!(run("synod log get --key 7").succeeded().stdout, "shared\n");
+    let read = run("synod log get --key 7").succeeded();
+    assert!(read.stdout == "shared\n" && read.stderr.contains("any actor may have written"), "{read:?}");
 
     let printed = run("synod proposal defaults > defaults.toml").succeeded();
     assert_eq!(printed.stderr.matches("synod share new --owner").count(), 4, "{}", printed.stderr);
@@ -57,7 +59,8 @@ fn an_older_network_gets_the_defaults_by_one_vote() {
     assert_eq!(run("synod proposal defaults --json").succeeded().json()["actions"], json!([]));
 
     wait_until("the log has its new revision", || run("synod log get --key 7").stderr.find("MessageShared"));
-    run("synod log put --key 7 --message own").succeeded();
+    let own = run("synod log put --key 7 --message own && synod log get --key 7").succeeded();
+    assert!(!own.stderr.contains("shared message"), "{own:?}");
     assert_eq!(run("synod log get --key 7 && synod log get --key 7 --shared").succeeded().stdout, "own\nshared\n");
     run("synod log delete --key 7 --shared --identity m2").succeeded();
     assert!(run("synod log get --key 7 --identity m2").stderr.contains("there is no message at key 7"));
