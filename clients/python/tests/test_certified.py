@@ -15,7 +15,7 @@ CLIENTS = Path(__file__).resolve().parents[2]
 VECTORS = json.loads((CLIENTS / "certified-vectors.json").read_text())
 EVENT = json.loads((CLIENTS / "event-vector.json").read_text())
 CERTIFIED_EVENT = {**EVENT["receipt"], "receipt": VECTORS["event"]["receipt"]}
-CLAIMS = claims.message(1, "after")
+CLAIMS = claims.message(1, "after", author=None)
 
 service = Service(VECTORS["service"])
 
@@ -56,7 +56,8 @@ class Certified(unittest.TestCase):
         for cosigners in [None, "", trusted[1:]]:
             self.refuses("ArgumentNotValid", service.verify_certified, receipt, CLAIMS, cosigners)
         self.refuses("ArgumentNotValid", service.verify_certified, receipt.hex(), CLAIMS, trusted)
-        self.refuses("OtherClaims", service.verify_certified, receipt, claims.message(1, "other"), trusted)
+        other = claims.message(1, "other", author=None)
+        self.refuses("OtherClaims", service.verify_certified, receipt, other, trusted)
         self.refuses("OtherService", Service(EVENT["service"]).verify_certified, receipt, CLAIMS, trusted)
 
     def test_a_service_that_names_voters_demands_their_certificate(self) -> None:

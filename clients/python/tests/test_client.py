@@ -192,7 +192,8 @@ class Data(Case):
         self.assertEqual(first.get_message(2, author=author).text, "price")
         service, receipt = Service(first.get_service()), participant.get_receipt(txid)
         self.assertEqual(service.verify(receipt, claims.message(2, "price", author=author)), txid)
-        for wrong in [claims.message(2, "price", author=reader), claims.message(2, "price")]:
+        self.assertRaises(TypeError, claims.message, 2, "price")
+        for wrong in [claims.message(2, "price", author=reader), claims.message(2, "price", author=None)]:
             self.refuses("OtherClaims", service.verify, receipt, wrong)
 
     def test_deletions_are_proven(self):

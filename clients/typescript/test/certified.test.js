@@ -8,7 +8,7 @@ const read = (name) => JSON.parse(readFileSync(`${process.env.SYNOD_REPOSITORY}/
 const VECTORS = read("certified-vectors.json");
 const EVENT = read("event-vector.json");
 const CERTIFIED_EVENT = { ...EVENT.receipt, receipt: VECTORS.event.receipt };
-const CLAIMS = claims.message(1, "after");
+const CLAIMS = claims.message(1, "after", { author: null });
 
 const service = await Service.fromPem(VECTORS.service);
 const eventService = await Service.fromPem(EVENT.service);
@@ -42,7 +42,7 @@ test("no check is skipped silently", async () => {
   }
   await refuses("ArgumentNotValid", service.verifyCertified(receipt.toString("hex"), CLAIMS, trusted));
   await refuses("ArgumentNotValid", service.verifyCertified(receipt, undefined, trusted));
-  await refuses("OtherClaims", service.verifyCertified(receipt, claims.message(1, "other"), trusted));
+  await refuses("OtherClaims", service.verifyCertified(receipt, claims.message(1, "other", { author: null }), trusted));
   await refuses("OtherService", eventService.verifyCertified(receipt, CLAIMS, trusted));
 });
 

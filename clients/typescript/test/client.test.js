@@ -100,7 +100,8 @@ test("messages reach only their readers", async () => {
   const receipt = await participant.getReceipt(txid);
   assert.equal(await service.verify(receipt, claims.message(2, "price", { author })), txid);
   await refuses("OtherClaims", service.verify(receipt, claims.message(2, "price", { author: reader })));
-  await refuses("OtherClaims", service.verify(receipt, claims.message(2, "price")));
+  await refuses("OtherClaims", service.verify(receipt, claims.message(2, "price", { author: null })));
+  await refuses("ArgumentNotValid", claims.message(2, "price"));
 });
 
 test("deletions are proven", async () => {

@@ -17,15 +17,18 @@ __all__ = [
 ]
 
 
-def message(key: int, content: str | bytes, *, author: str | None = None) -> bytes:
-    """The actor with the ID `author` wrote `content` at `key`. Only an older network's shared message has no author."""
+def message(key: int, content: str | bytes, *, author: str | None) -> bytes:
+    """The actor with the ID `author` wrote `content` at `key`.
+
+    `author=None` means an older network's shared message, which any actor may have written.
+    """
     fields = u64(key).to_bytes(8, "big"), to_bytes(content)
     if author is None:
         return _of_adapter("log", b"synod log message v1", *fields)
     return _of_adapter("log", b"synod log private message v1", digest_bytes(author), *fields)
 
 
-def deletion(key: int, *, author: str | None = None) -> bytes:
+def deletion(key: int, *, author: str | None) -> bytes:
     """The message at `key` was deleted. `author` is as for `message`."""
     if author is None:
         return _of_adapter("log", b"synod log deletion v1", u64(key).to_bytes(8, "big"))

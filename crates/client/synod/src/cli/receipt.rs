@@ -110,9 +110,8 @@ pub struct ReceiptVerifyArgs {
     /// Check that the transaction deleted the message at the key.
     #[arg(long, requires = "key", group = "change")]
     pub deleted: bool,
-    /// The ID of the message's author, which synod constitution show lists [default: the actor of your identity].
-    ///
-    /// Without this option, the receipt of a shared message of an older network passes too. It names no author.
+    /// The ID of the message's author, which synod constitution show lists. Without it, a message of your identity's actor passes, and so
+    /// does an older network's shared message, which has no author.
     #[arg(long, requires = "key", value_name = "ID")]
     pub author: Option<B256>,
     /// Your identity, as PATH.crt. Its key is not needed [default: the network file's identity].

@@ -1,6 +1,7 @@
 //! What `synod receipt verify --key` checks: that an author has written or deleted a message.
 //!
 //! A receipt has only a digest of the author, the key and the text. So the verifier must know the author, which by default is its own actor.
+//! The receipt of an older network's shared message passes without an author, and the statement says so.
 
 use serde_json::json;
 use synod_client::{IdentityFiles, identity_files};
@@ -93,9 +94,9 @@ impl Change<'_> {
         let Self { key, message } = *self;
         let (subject, mut facts) = match author {
             Some(author) => ("message", json!({"key": key, "author": author.to_hex()})),
-            None => ("shared message", json!({"key": key})),
+            None => ("shared message", json!({"key": key, "author": null})),
         };
-        let words = match message {
+        let mut words = match message {
             Some(message) => {
                 facts["message"] = message.into();
                 format!("this {subject} was written at key {key} in transaction {}", receipt.txid)
@@ -105,6 +106,9 @@ impl Change<'_> {
                 format!("the {subject} at key {key} was deleted in transaction {}", receipt.txid)
             }
         };
+        if author.is_none() {
+            words += "; the message has no author, so any actor may have done that";
+        }
         Statement { claims, words, facts }
     }
 }

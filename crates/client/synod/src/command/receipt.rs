@@ -345,7 +345,8 @@ mod tests {
     #[test]
     fn a_shared_message_passes_for_no_author() {
         let claims = adapter_claims("log", synod_log::shared_claims(70, b"hello"));
-        let words = "this shared message was written at key 70 in transaction 2.3";
+        let words = "this shared message was written at key 70 in transaction 2.3; \
+                     the message has no author, so any actor may have done that";
         assert_eq!(judge(claims, "--key 70 --message hello"), Ok(Some(words.into())));
         assert!(judge(claims, &format!("--author {AUTHOR} --key 70 --message hello")).is_err());
     }
