@@ -26,7 +26,7 @@ use super::reader::Reader;
 use super::simulation::Simulation;
 use super::trial::RIVAL;
 use crate::access_rules::records::Options;
-use crate::access_rules::table::Subject;
+use crate::access_rules::table::{Principal, Subject};
 use crate::access_rules::{EVERYONE, Entry, Rules};
 use crate::formats::abi;
 use crate::formats::proxy_slots::{ADMIN_SLOTS, BEACON_SLOT, IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT};
@@ -43,20 +43,45 @@ pub(super) const TRANSFER_OWNERSHIP: &str = "transferOwnership(address)";
 /// From these, tools learn which function upgrades a contract, and which code it has.
 const GETTERS: [&str; 4] = ["UPGRADE_INTERFACE_VERSION()", "facets()", "facetAddresses()", "facetAddress(bytes4)"];
 
+/// What the slots of ERC-1967 say about a proxy.
+#[derive(Clone, Copy)]
+pub(super) struct Proxy {
+    /// `None` if it has a beacon.
+    implementation: Option<Address>,
+    admin: Option<Address>,
+}
+
+impl Proxy {
+    /// `None` if `contract` is no such proxy.
+    pub(super) fn at(reader: &Reader<'_>, contract: Address) -> Result<Option<Self>, RpcError> {
+        let first_address = |slots: &[U256]| -> Result<Option<Address>, RpcError> {
+            for slot in slots {
+                let word = reader.store.slot(contract, *slot)?;
+                if !word.is_zero() {
+                    return Ok(abi::address(B256::from(word).as_slice(), 0));
+                }
+            }
+            Ok(None)
+        };
+        let implementation = first_address(&[IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT])?;
+        let is_proxy = implementation.is_some() || first_address(&[BEACON_SLOT])?.is_some();
+        let admin = first_address(&ADMIN_SLOTS)?;
+        Ok(is_proxy.then_some(Self { implementation, admin }))
+    }
+
+    /// Whether the `callers` that an entry lists for `function` may upgrade the proxy: by that function, or as its admin.
+    pub(super) fn has_upgraders(self, function: Subject, callers: &[Principal]) -> bool {
+        let upgrades = [UPGRADE_TO, UPGRADE_TO_AND_CALL].map(abi::selector).contains(&function.selector());
+        upgrades || self.admin.is_some_and(|admin| callers == [Principal::from(admin)])
+    }
+}
+
 /// The entries that `contract` needs for upgrades; none if it is no proxy or beacon.
 pub(super) fn entries(reader: &Reader<'_>, contract: Address) -> Result<Rules, RpcError> {
-    let first_address = |slots: &[U256]| -> Result<Option<Address>, RpcError> {
-        for slot in slots {
-            let word = reader.store.slot(contract, *slot)?;
-            if !word.is_zero() {
-                return Ok(abi::address(B256::from(word).as_slice(), 0));
-            }
-        }
-        Ok(None)
-    };
-    let implementation = first_address(&[IMPLEMENTATION_SLOT, OLD_IMPLEMENTATION_SLOT])?;
-    let is_proxy = implementation.is_some() || first_address(&[BEACON_SLOT])?.is_some();
-    let admin = first_address(&ADMIN_SLOTS)?.filter(|_| is_proxy);
+    let proxy = Proxy::at(reader, contract)?;
+    let is_proxy = proxy.is_some();
+    let implementation = proxy.and_then(|proxy| proxy.implementation);
+    let admin = proxy.and_then(|proxy| proxy.admin);
     let candidates = [&GETTERS[..], &[UPGRADE_TO, UPGRADE_TO_AND_CALL, DIAMOND_CUT, IMPLEMENTATION, OWNER]];
     let in_code = functions_in_code(reader, contract, &candidates.concat())?;
 

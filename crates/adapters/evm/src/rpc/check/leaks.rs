@@ -63,7 +63,7 @@ pub(super) fn check(
     report: &mut Report,
 ) -> Result<(), Stop> {
     let is_listed = !function.listed_callers.is_empty();
-    if is_listed && function.is_for_admins() {
+    if target.is_for_upgraders(function) {
         let finding = Finding::new(Kind::Incomplete, &function.signature, "the check does not play an admin", REVIEW);
         report.add(finding, Some("an account that may upgrade a contract can read all its data"));
         return Ok(());

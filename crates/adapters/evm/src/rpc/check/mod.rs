@@ -135,6 +135,11 @@ fn take_steps(
         let message = "its code has no list of functions in a form that the check knows";
         target.add_general(Finding::new(Kind::Incomplete, "the contract's views", message, ABI_HINT), report);
     }
+    if target.has_entries_for_created && first == 0 {
+        let message = "the check does not try the entries under `created`";
+        let hint = "review these entries yourself, or check them on a copy of such a contract that you manage";
+        target.add_general(Finding::new(Kind::Incomplete, "the created contracts", message, hint), report);
+    }
     report.implementations = survey.implementations.iter().map(Address::to_string).collect();
 
     for (index, step) in steps.iter().enumerate().skip(first) {

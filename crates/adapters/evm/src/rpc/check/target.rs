@@ -7,15 +7,15 @@ use serde_json::value::RawValue;
 
 use super::report::{Finding, Report, WHOLE_CONTRACT};
 use crate::access::managers::{COMPILATION_BYTE_GAS, COMPILATION_GAS};
-use crate::access_rules::Rules;
 use crate::access_rules::records::Options;
 use crate::access_rules::signature::{Parameter, Signature};
 use crate::access_rules::table::{Principal, Rule, Subject, Table};
+use crate::access_rules::{Created, Rules};
 use crate::formats::abi;
 use crate::rpc::advice::{self, ADMIN_FUNCTIONS};
 use crate::rpc::error::RpcError;
 use crate::rpc::reader::Reader;
-use crate::rpc::upgrades::TRANSFER_OWNERSHIP;
+use crate::rpc::upgrades::{Proxy, TRANSFER_OWNERSHIP};
 
 /// A contract with its rules: those in force, or proposed ones.
 pub(super) struct Target {
@@ -24,6 +24,9 @@ pub(super) struct Target {
     /// Whether the rules are still those with which the contract has started closed.
     pub(super) is_as_deployed: bool,
     pub(super) has_constant_gas: bool,
+    /// Whether the rules have entries for the contracts that this one creates.
+    pub(super) has_entries_for_created: bool,
+    proxy: Option<Proxy>,
     pub(super) preset: Option<String>,
     pub(super) functions: Vec<Function>,
     /// The functions that the rival tries: as any account, and then in the place of their listed callers.
@@ -91,11 +94,17 @@ impl Target {
         let played = as_any_account.chain(as_listed_caller).collect();
         let reasons = rules.accepted_subjects()?.into_iter().map(|(subject, reason)| (subject, reason.to_owned()));
         let is_proposed = proposed.is_some();
+        let has_entries_for_created = match &rules.created {
+            Some(Created::Rules(created)) => !created.functions.is_empty() || !created.events.is_empty(),
+            Some(Created::Public) | None => false,
+        };
         Ok(Some(Self {
             address,
             is_proposed,
             is_as_deployed,
             has_constant_gas: options.has_constant_gas,
+            has_entries_for_created,
+            proxy: Proxy::at(reader, address)?,
             preset,
             functions,
             played,
@@ -113,6 +122,13 @@ impl Target {
     /// Reports a finding that is about no function and no event.
     pub(super) fn add_general(&self, finding: Finding, report: &mut Report) {
         report.add(finding.about_whole_contract(), self.reason(Subject::Function(abi::selector(WHOLE_CONTRACT).0)));
+    }
+
+    /// Whether the rival would call `function` in the place of accounts that may upgrade the contract.
+    pub(super) fn is_for_upgraders(&self, function: &Function) -> bool {
+        let callers = &function.listed_callers;
+        let has_upgraders = self.proxy.is_some_and(|proxy| proxy.has_upgraders(function.subject, callers));
+        has_upgraders && !callers.is_empty() && function.is_for_admins()
     }
 
     pub(super) fn is_open(&self, subject: Subject) -> bool {

@@ -59,6 +59,15 @@ fn a_function_that_needs_a_role_is_not_passed() {
     check(&mut chain, token).assert_finds(&[]);
 }
 
+#[test]
+fn the_owner_of_a_plain_contract_is_no_admin() {
+    let mut chain = new_chain();
+    let mut rules = erc20_with_open(&[]);
+    rules["functions"] = json!({"transferOwnership(address)": [PARTNER.address()]});
+    let token = protected(&mut chain, "OwnedShare", &[], &rules);
+    check(&mut chain, token).assert_finds(&["incomplete transferOwnership"]);
+}
+
 /// The contract's own checks hide the victim's balance from the manager, which lists that account as a caller.
 #[test]
 fn playing_a_listed_caller_shows_nothing_of_its_data() {

@@ -103,6 +103,16 @@ fn an_open_contract_gets_its_manager_if_it_has_no_reader() {
     assert_eq!(prepare(&mut chain, token, &named, "add")["readers"], named["readers"]);
 }
 
+#[test]
+fn entries_for_created_contracts_are_a_finding() {
+    let mut chain = Chain::new();
+    let token = chain.deploy(ISSUER, "OwnedShare", &[]);
+    let mut rules = prepare(&mut chain, token, &json!({"created": {"readers": [PARTNER.id()]}}), "add");
+    check_as(&mut chain, ISSUER, token, json!({"rules": rules})).assert_finds(&[]);
+    rules["created"]["functions"] = json!({"deadline()": ["everyone"]});
+    check_as(&mut chain, ISSUER, token, json!({"rules": rules})).assert_finds(&["incomplete the created contracts"]);
+}
+
 /// The closed table refuses the helper's call, behind which the leak lies.
 #[test]
 fn inner_calls_meet_the_proposed_rules() {
