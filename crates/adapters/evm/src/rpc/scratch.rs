@@ -87,8 +87,8 @@ impl<'a> Scratch<'a> {
         if self.known_balances.contains(&address) {
             return Ok(false);
         }
-        // An earlier simulated call may have created a contract. But an override of the code does not make an account one.
-        let account = if self.is_blind { self.committed_info(address)? } else { self.basic_ref(address)? };
+        // Code from an override or from an earlier simulated call does not count: the account still has zero in place of its balance.
+        let account = self.committed_info(address)?;
         self.viewer.is_balance_hidden(&self.store, address, &account.unwrap_or_default())
     }
 

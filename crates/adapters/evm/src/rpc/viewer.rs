@@ -154,7 +154,6 @@ impl Viewer {
 /// Whether `account` has code other than a delegation (EIP-7702).
 fn is_contract(store: &Store<'_, State>, account: &AccountInfo) -> Result<bool, StateError> {
     let code = match &account.code {
-        // The store lacks the code that a simulation has created.
         Some(code) => code.clone(),
         None => store.code(account.code_hash)?,
     };

@@ -59,6 +59,22 @@ fn a_reader_gets_the_balances_that_it_may_know() {
 }
 
 #[test]
+fn a_simulated_deployment_leaves_a_balance_hidden() {
+    let mut world = World::with(&latest_settings());
+    // The deployed code reads its own balance.
+    let code = hex!("60028060095f395ff34700");
+    let deployment = Bytes::from([&B256::ZERO[..], &code].concat());
+    let contract = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
+    let calls = json!([{"to": CREATE2_PROXY, "data": deployment}, {"to": contract}]);
+    world.assert_unauthorized(
+        &org(RIVAL),
+        "eth_simulateV1",
+        json!([{"blockStateCalls": [{"calls": calls}]}]),
+        "hidden",
+    );
+}
+
+#[test]
 fn without_any_ether_zero_is_the_true_answer() {
     let mut settings = latest_settings();
     settings["instances"][0]["alloc"] = json!({});
