@@ -8,7 +8,8 @@
 //! bundler of ERC-4337 manages nothing that the operations of its users create, not even with its own factory.
 //!
 //! From revision 5 on, each contract of a confidential instance gets a [first table](super::first_table), so its manager has power at once.
-//! No organisation then manages a wallet, or a contract that another one could have created at the same address.
+//! No organisation then manages a wallet, or a contract that another one could have created at the same address. What a transaction of the
+//! nodes creates has no submitter, and so no manager either.
 
 use std::collections::BTreeSet;
 
@@ -115,8 +116,8 @@ impl AccessChanges {
 
     /// Writes the changes of a transaction that has succeeded. What a constructor has told the registry comes last, so it prevails.
     pub(crate) fn write(&self, editor: &mut Editor<'_, '_>, outcome: &ResultAndState) -> Result<(), StateError> {
-        if let Some(submitter) = self.submitter {
-            self.assign_managers(editor, submitter.into(), outcome)?;
+        if self.submitter.is_some() || self.closes_contracts {
+            self.assign_managers(editor, outcome)?;
         }
         if self.effects.has_changes {
             registry::apply(editor, outcome.result.logs(), self.revision)?;
@@ -124,11 +125,10 @@ impl AccessChanges {
         Ok(())
     }
 
-    /// Records `manager` for the new contracts that get it, and gives new contracts their tables.
+    /// Records the submitter as the manager of the new contracts that get it, and gives new contracts their tables.
     fn assign_managers(
         &self,
         editor: &mut Editor<'_, '_>,
-        manager: Principal,
         ResultAndState { result, state }: &ResultAndState,
     ) -> Result<(), StateError> {
         // This includes creators that leave no code, such as deployment scripts.
@@ -139,11 +139,13 @@ impl AccessChanges {
         let is_fourth = self.revision >= Revision::Fourth;
         for (creation, contract) in outermost.into_iter().chain(inner) {
             let Some(account) = state.get(&contract).filter(|account| account.is_created()) else { continue };
-            let new = NewContract { address: contract, account, newcomer: self.newcomers.get(contract), state };
+            let new = NewContract { address: contract, account, newcomers: &self.newcomers, state };
             let records = editor.records();
-            let is_inherited = match creation {
-                None => true,
-                Some(creation) => self.inherits(editor, (creation, new), manager, &managed)?,
+            let heir = match (self.submitter.map(Principal::from), creation) {
+                (Some(submitter), Some(creation)) => {
+                    self.inherits(editor, (creation, new), submitter, &managed)?.then_some(submitter)
+                }
+                (submitter, _) => submitter,
             };
             // A vote may have decided about the address in advance.
             let decided = records.recorded_management(contract)?;
@@ -160,27 +162,21 @@ impl AccessChanges {
             if manages_itself {
                 continue;
             }
-            let role = if self.closes_contracts && new.is_wallet() {
-                Role::Wallet
-            } else if wallet_factories.contains(&contract) {
-                Role::WalletFactory
-            } else {
-                Role::Other
-            };
-            let is_managed = is_inherited && decided.is_none() && role != Role::Wallet;
-            if is_managed {
+            let role = if self.closes_contracts { new.role(wallet_factories.contains(&contract)) } else { Role::Other };
+            let manager = heir.filter(|_| decided.is_none() && role != Role::Wallet);
+            if manager.is_some() {
                 managed.insert(contract);
             }
             if account.is_selfdestructed() || account.info.is_empty_code_hash() {
                 continue;
             }
             let has_rules = decided.is_some_and(|decided| decided.is_pinned) || records.own_table(contract)?.is_some();
-            if is_managed {
+            if let Some(manager) = manager {
                 self.set_manager(editor, new, manager);
             }
             if self.closes_contracts && !has_rules {
                 let decided = decided.map(|decided| decided.manager).filter(|manager| manager.account().is_none());
-                new.start(editor, if is_managed { Some(manager) } else { decided }, role)?;
+                new.start(editor, manager.or(decided), role)?;
             }
         }
         Ok(())
@@ -212,7 +208,7 @@ impl AccessChanges {
     fn set_manager(&self, editor: &mut Editor<'_, '_>, new: NewContract<'_>, manager: Principal) {
         editor.set_management(new.address, Management { manager, is_pinned: false });
         if self.closes_contracts {
-            if new.newcomer.is_none_or(|newcomer| newcomer.is_own) {
+            if self.newcomers.get(new.address).is_none_or(|newcomer| newcomer.is_own) {
                 editor.set_owner(new.address, manager);
             }
         } else if self.starts_closed {

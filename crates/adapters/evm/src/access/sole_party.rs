@@ -4,8 +4,10 @@
 //! Nodes know no ABI, and look for words that seem to be addresses. A word that only seems so costs the claim, which a salt can still give. From
 //! revision 5 on, so does whatever could conceal a party: packed bytes, a hash, or an address among the constants of the code.
 
+use std::ops::RangeInclusive;
+
 use alloy_primitives::{Address, B256, U256};
-use revm::bytecode::opcode::{CODESIZE, INVALID, PUSH2, PUSH3, PUSH20};
+use revm::bytecode::opcode::{CODESIZE, PUSH2, PUSH3, PUSH17, PUSH20};
 use revm::state::{Account, Bytecode, EvmState};
 
 use crate::access_rules::entry_point::has_account_code;
@@ -26,6 +28,9 @@ const NUMBER_BYTES_MAX: usize = 13;
 
 /// Twenty bytes with at least this many that are neither text nor padding could be an address. Random ones have about nine.
 const BINARY_BYTES_MIN: usize = 4;
+
+/// Compilers push an address without its leading zeros. Sixteen bytes would also match the order of secp256k1, which each token with permits has.
+const ADDRESS_PUSHES: RangeInclusive<u8> = PUSH17..=PUSH20;
 
 /// Whether the arguments in `init_code` name `sender`, and no other account except code: what `submitter` manages, and the implementation
 /// of `created` if that is a proxy. `state` has the accounts of the transaction.
@@ -66,7 +71,7 @@ pub(super) fn may_conceal_party(
         return Ok(true);
     }
     let pushes = constructor(init_code).chain(opcodes::reachable(code_of(created)));
-    for push in pushes.filter(|push| push.opcode == PUSH20 && could_be_address(push.operand)) {
+    for push in pushes.filter(|push| ADDRESS_PUSHES.contains(&push.opcode) && could_be_address(push.operand)) {
         let account = Address::left_padding_from(push.operand);
         editor.meter.spend(meter::RECORD_GAS);
         if account != sender && editor.records().management(account)?.manager != submitter {
@@ -78,7 +83,7 @@ pub(super) fn may_conceal_party(
 
 /// Solidity ends a constructor with INVALID. The deployed code, the constructor's data and the arguments follow.
 fn constructor(init_code: &[u8]) -> impl Iterator<Item = Instruction<'_>> {
-    opcodes::all(init_code).take_while(|instruction| instruction.opcode != INVALID)
+    opcodes::all(opcodes::before_data(init_code))
 }
 
 /// Like [`arguments`], without the constructor's data. Solidity pushes their offset, and subtracts it from CODESIZE to get their size.

@@ -19,8 +19,6 @@ pub(crate) struct Caller {
     now: u64,
     /// Whether another account might have got another decision.
     pub(crate) has_used_account: bool,
-    /// Whether the latest rule that did not admit everyone admits only listed callers, whatever the arguments are.
-    pub(crate) has_met_closed_rule: bool,
     /// Whether another time might have led to another decision.
     pub(crate) has_used_time: bool,
     /// The number of principals in the lists that the decisions have read. The lists are public, and no argument decides which are read.
@@ -38,7 +36,6 @@ impl Caller {
             is_regulator: false,
             now,
             has_used_account: false,
-            has_met_closed_rule: false,
             has_used_time: false,
             listed_count: 0,
         }
@@ -66,7 +63,6 @@ impl Caller {
         if rule.admits_everyone {
             return Ok(true);
         }
-        self.has_met_closed_rule = rule.parties.is_empty();
         let readers = records.readers(table)?.principals;
         self.listed_count += readers.len();
         let is_listed = |principal: Principal| readers.contains(&principal) || rule.principals.contains(&principal);

@@ -14,6 +14,7 @@ use alloy_primitives::{Selector, keccak256};
 use memchr::memmem::Finder;
 
 use crate::formats::abi::selector;
+use crate::formats::opcodes::{before_data, can_create};
 
 /// Whether `code` handles user operations and reports them. Validators repeat this, so it changes only with a revision.
 pub(crate) fn is_entry_point(code: &[u8]) -> bool {
@@ -34,6 +35,13 @@ pub(crate) fn handles_operations(input: &[u8]) -> bool {
 /// Whether `code` is that of a smart account, or contains it.
 pub(crate) fn has_account_code(code: &[u8]) -> bool {
     ACCOUNT_VALIDATIONS.iter().any(|function| memchr::memmem::find(code, selector(function).as_slice()).is_some())
+}
+
+/// Whether `code` is that of a smart account, and not that of a factory which only contains it.
+pub(crate) fn is_account_code(code: &[u8]) -> bool {
+    let instructions = before_data(code);
+    // Vyper may keep its selectors among the data.
+    has_account_code(if can_create(instructions) { instructions } else { code })
 }
 
 const OPERATION_EVENT: &str = "UserOperationEvent(bytes32,address,address,uint256,bool,uint256,uint256)";

@@ -42,8 +42,6 @@ pub(crate) struct Gate<'a> {
     direct_depth: usize,
     /// The number of running frames, from the outermost one on, that are the organisation's own: see `execution::own_frames`.
     own_depth: usize,
-    /// Whether only listed callers could have made the outermost call.
-    pub(crate) is_restricted_call: bool,
     pub(crate) newcomers: Newcomers,
     /// The depth of the running frame in which an EntryPoint handles operations. Only runs from revision 4 on note it.
     bundle_depth: Option<usize>,
@@ -161,7 +159,6 @@ impl<'a> Gate<'a> {
             direct_depth: 0,
             // The constructor of a creation transaction begins without a call.
             own_depth: 1,
-            is_restricted_call: false,
             newcomers: Newcomers::default(),
             bundle_depth: None,
             entry_points: RefCell::default(),

@@ -30,6 +30,7 @@ use synod_types::codec::DecodeReason;
 use synod_types::codec::field::{FieldCodec as _, List, Optional};
 use synod_types::{ActorId, Decode, DecodeError, Decoder, Digest, Encode, Encoder, Seqno, encode_fields};
 
+use super::document::Rules;
 use super::revision::Revision;
 use super::start::{Offspring, Start};
 use super::table::{Principal, Readers, Rule, Subject, Table, TableForCreated};
@@ -329,8 +330,34 @@ impl Editor<'_, '_> {
 
     /// Hands `contract` to `manager`.
     pub(crate) fn set_manager(&mut self, contract: Address, manager: Principal) -> Result<(), StateError> {
-        let management = Management { manager, ..self.records().management(contract)? };
-        self.set_management(contract, management);
+        let earlier = self.records().management(contract)?;
+        self.set_management(contract, Management { manager, ..earlier });
+        self.hand_over_first_table(contract, earlier.manager, manager)
+    }
+
+    /// Takes the rights that its first table gives an `earlier` manager of `contract`. A closed contract is then for the new `manager`.
+    ///
+    /// That needs a new organisation. An account could not prepare or check rules, and without any manager the contract would be frozen.
+    pub(super) fn hand_over_first_table(
+        &mut self,
+        contract: Address,
+        earlier: Principal,
+        manager: Principal,
+    ) -> Result<(), StateError> {
+        if manager == earlier || manager.account().is_some() {
+            return Ok(());
+        }
+        let records = self.records();
+        let Some(start) = records.start(contract)? else { return Ok(()) };
+        let table = if start == Start::Closed {
+            let closed = Rules::closed(manager, Revision::Fifth).compile_in(Revision::Fifth);
+            self.store_table(&closed.expect("an actor is a valid reader"))
+        } else if records.readers(records.own_table(contract)?.ok_or(DAMAGED)?)?.principals == [earlier] {
+            records.hidden_views_table()?
+        } else {
+            return Ok(());
+        };
+        self.set_first_table(contract, table, start);
         Ok(())
     }
 

@@ -235,6 +235,7 @@ impl Override {
         revision: Revision,
     ) -> Result<(), String> {
         let mut management = editor.records().management(contract).map_err(unreadable)?;
+        let earlier_manager = management.manager;
         if let Some(manager) = &self.manager
             && earlier.is_none_or(|earlier| earlier.manager != self.manager)
         {
@@ -242,6 +243,7 @@ impl Override {
         }
         management.is_pinned = self.rules.is_some();
         editor.set_management(contract, management);
+        editor.hand_over_first_table(contract, earlier_manager, management.manager).map_err(unreadable)?;
         let table: Option<Table> = match &self.rules {
             Some(RulesOrNone::Rules(rules)) => Some(rules.compile(revision)?),
             Some(RulesOrNone::None) => None,

@@ -103,9 +103,6 @@ fn enter<'m>(
         return Ok(());
     }
     views.end_frames_from(depth);
-    if inputs.transfers_value() {
-        views.note_change();
-    }
     if is_from_outermost_constructor {
         own_frames::note_outermost_constructor(gate, inputs);
     }
@@ -126,22 +123,27 @@ fn note_verdict<'m>(
     verdict: Verdict,
 ) {
     let depth = context.journal().depth();
-    let log_count = context.journal().logs().len();
+    // Only a checkpoint tells the length of the journal.
+    let start = context.journal_mut().checkpoint();
+    context.journal_mut().checkpoint_commit();
     let is_sender = inputs.caller == context.tx().caller();
     let marks = context.chain_mut();
     marks.count_check(caller);
     if let Verdict::RefusedIfView(refusal) = verdict {
         // Unless it is a view, the call has the same result for each caller.
         marks.note_decision(caller, false);
-        marks.views.watch(views::Call { depth, caller: inputs.caller, contract: inputs.target_address, refusal, log_count });
+        marks.views.watch(views::Call {
+            depth,
+            caller: inputs.caller,
+            contract: inputs.target_address,
+            refusal,
+            start,
+        });
         return;
     }
     marks.note_decision(caller, is_sender);
     if caller.has_used_account {
         marks.views.note_use(inputs.caller);
-    }
-    if depth == 1 {
-        marks.gate.as_mut().expect(HAS_GATE).is_restricted_call = caller.has_met_closed_rule;
     }
 }
 
@@ -204,7 +206,6 @@ pub(crate) fn create<const IS_CREATE2: bool, D: Database>(context: Step<'_, '_, 
             }
             own_frames::note_creation(gate, (contract, inputs), &claim, depth);
             host.chain.views.end_frames_from(depth + 1);
-            host.chain.views.note_change();
         }
         let creator = inputs.caller();
         gate.effects.creations.push(Creation { creator, contract, claim, is_within_bundle, is_repeatable });

@@ -2,7 +2,10 @@
 //!
 //! A new contract is closed to all but its organisation, whose contracts must still be able to call each other. So a frame has the rights
 //! of the organisation if it and all frames around it are *own*: they run contracts that the organisation has deployed and still manages,
-//! or that own frames have just created. A public deployer counts as the outermost frame, because it does only what the sender asks.
+//! or the constructors that own frames run. A public deployer counts as the outermost frame, because it does only what the sender asks.
+//!
+//! What counts is whose code runs, so a DELEGATECALL to foreign code ends the rights. And a new contract is own only if no other
+//! organisation could have created it. Otherwise, a rival would own a victim's contract by deploying it first.
 //!
 //! It would not do to admit each contract of the same manager: a rival could read through a public contract of that bank. Nor does it
 //! suffice that the bank has submitted the transaction, because the bank may call a rival's token.
@@ -15,7 +18,7 @@ use synod_types::Digest;
 use super::deployers;
 use crate::access_rules::gate::{Claim, Gate};
 use crate::access_rules::newcomers::Newcomer;
-use crate::access_rules::start::Offspring;
+use crate::access_rules::start::{Offspring, Start};
 use crate::error::StateError;
 
 /// Notes the contract of a creation transaction, whose constructor is making this call.
@@ -32,14 +35,17 @@ pub(super) fn is_own_call(
     depth: usize,
 ) -> Result<bool, StateError> {
     let Some(organisation) = gate.organisation().filter(|_| gate.may_be_own(depth)) else { return Ok(false) };
-    let contract = inputs.target_address;
-    if let Some(newcomer) = newcomer(gate, state, contract) {
-        return Ok(newcomer.is_own);
+    let code_address = inputs.bytecode_address;
+    if code_address != inputs.target_address && !gate.is_own(depth - 1) {
+        return Ok(false);
     }
-    if depth == 1 && deployers::is_public(contract) {
+    if let Some(newcomer) = newcomer(gate, state, code_address) {
+        return Ok(newcomer.is_exclusive);
+    }
+    if depth == 1 && deployers::is_public(code_address) {
         return Ok(true);
     }
-    Ok(gate.records.owner(contract)? == Some(organisation.into()))
+    Ok(gate.records.owner(code_address)? == Some(organisation.into()))
 }
 
 /// Notes that the frame at `depth` is creating `contract`, and that its constructor begins.
@@ -56,14 +62,16 @@ pub(super) fn note_creation(
         None => matches!(claim, Claim::Address) || !is_repeatable(gate, inputs),
     };
     let is_exclusive = is_own && has_own_address;
-    gate.newcomers
-        .add(contract, Newcomer { creator: Some(creator), is_own, is_exclusive, is_earlier: false, delegate: None });
+    gate.newcomers.add(contract, Newcomer { creator: Some(creator), is_own, is_exclusive, ..Newcomer::OUTERMOST });
     gate.set_own(depth + 1, is_own);
 }
 
-/// Whether another organisation could ask the same creator for a contract at the same address.
+/// Whether another organisation could ask the same creator for a contract at the same address, now or at an earlier time.
+///
+/// The present rules cannot show that. Customers pay to the addresses of an open factory, and its manager can close it for one transaction.
 pub(super) fn is_repeatable(gate: &Gate<'_>, inputs: &CreateInputs) -> bool {
-    matches!(inputs.scheme(), CreateScheme::Create2 { .. }) && !gate.is_restricted_call
+    let has_always_been_closed = || gate.records.start(inputs.caller()) == Ok(Some(Start::Closed));
+    matches!(inputs.scheme(), CreateScheme::Create2 { .. }) && !has_always_been_closed()
 }
 
 /// The table with which the callee at `depth` hides its views, if it is new and must hide them from this caller.
@@ -78,11 +86,7 @@ pub(super) fn table_of_newcomer(
     if is_asked_by_creator || gate.is_own(depth) {
         return Ok(None);
     }
-    let offspring = match newcomer.creator {
-        Some(creator) => gate.records.offspring(creator)?,
-        None => None,
-    };
-    match offspring {
+    match gate.newcomers.offspring(gate.records, state, inputs.target_address)? {
         Some(Offspring::Public) => Ok(None),
         Some(Offspring::Table(table)) => Ok(Some(table)),
         None => gate.records.hidden_views_table().map(Some),

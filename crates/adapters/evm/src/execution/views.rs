@@ -4,18 +4,20 @@
 //! that another contract has given to it by name. Only the end of a call shows that. So the call runs, and its RETURN becomes a refusal.
 //! A static call is no different, because a rival could make an ordinary one instead.
 //!
-//! A write counts even if it stores the same value again. Otherwise, the refusal would confirm a guess of that value.
+//! A write counts even if it stores the same value again. Otherwise, the refusal would confirm a guess of that value. But a change that has
+//! failed or reverted does not count, or a rival's token could attempt one while a view asks it. So revm's journal says what has changed.
 
 use std::collections::BTreeMap;
 
-use alloy_primitives::Address;
-use revm::Database;
+use alloy_primitives::{Address, U256};
 use revm::bytecode::opcode::{RETURN, SLOAD, SSTORE, TSTORE};
 use revm::context::JournalTr as _;
+use revm::context_interface::journaled_state::JournalCheckpoint;
 use revm::interpreter::instructions::{control, host};
 use revm::interpreter::interpreter::EthInterpreter;
 use revm::interpreter::interpreter_types::LoopControl as _;
 use revm::interpreter::{Instruction, InstructionResult, InterpreterAction};
+use revm::{Database, JournalEntry};
 
 use super::constant_gas;
 use super::marks::{MarkedContext, Step};
@@ -31,8 +33,6 @@ const REFUSAL_GAS_STEP: u64 = 200_000;
 pub(crate) struct Views {
     /// By ascending depth. The deepest ones may have ended.
     watched: Vec<Watched>,
-    /// How often the run has written storage, paid or created a contract.
-    change_count: u64,
     /// For each contract with a watched call, how often it has used hidden data since.
     use_counts: BTreeMap<Address, u64>,
 }
@@ -44,20 +44,19 @@ pub(super) struct Call {
     pub(super) caller: Address,
     pub(super) contract: Address,
     pub(super) refusal: Refusal,
-    /// The number of logs before the call.
-    pub(super) log_count: usize,
+    /// The end of the journal and of the logs before the call.
+    pub(super) start: JournalCheckpoint,
 }
 
-/// Such a call, with the counts at its start.
+/// Such a call, with the count at its start.
 #[derive(Debug)]
 struct Watched {
     call: Call,
-    change_count: u64,
     use_count: u64,
 }
 
 impl Views {
-    pub(super) const NONE: Self = Self { watched: Vec::new(), change_count: 0, use_counts: BTreeMap::new() };
+    pub(super) const NONE: Self = Self { watched: Vec::new(), use_counts: BTreeMap::new() };
 
     /// Notes that all frames from `depth` on have ended.
     pub(super) fn end_frames_from(&mut self, depth: usize) {
@@ -67,12 +66,7 @@ impl Views {
     /// Watches a call that is about to run.
     pub(super) fn watch(&mut self, call: Call) {
         let use_count = *self.use_counts.entry(call.contract).or_default();
-        self.watched.push(Watched { call, change_count: self.change_count, use_count });
-    }
-
-    /// Notes a write, a payment or a creation.
-    pub(super) const fn note_change(&mut self) {
-        self.change_count += 1;
+        self.watched.push(Watched { call, use_count });
     }
 
     /// Notes that `contract` reads its storage, or that its callee looks at who is calling.
@@ -83,13 +77,23 @@ impl Views {
     }
 
     /// The call at `depth`, which is returning data, if it is watched and is a view.
-    fn returning_view(&mut self, depth: usize, log_count: usize) -> Option<Call> {
+    fn returning_view(&mut self, depth: usize, journal: &[JournalEntry], log_count: usize) -> Option<Call> {
         self.end_frames_from(depth + 1);
-        let Watched { call, change_count, use_count } = self.watched.pop_if(|watched| watched.call.depth == depth)?;
-        let has_changed = self.change_count > change_count || log_count > call.log_count;
+        let Watched { call, use_count } = self.watched.pop_if(|watched| watched.call.depth == depth)?;
         let has_used_hidden_data = self.use_counts[&call.contract] > use_count;
-        (has_used_hidden_data && !has_changed).then_some(call)
+        let has_changed = || log_count > call.start.log_i || journal[call.start.journal_i..].iter().any(is_change);
+        (has_used_hidden_data && !has_changed()).then_some(call)
     }
+}
+
+/// Whether `entry` stands for a [write](write()), a payment or a creation.
+const fn is_change(entry: &JournalEntry) -> bool {
+    matches!(
+        entry,
+        JournalEntry::TransientStorageChange { .. }
+            | JournalEntry::BalanceTransfer { .. }
+            | JournalEntry::AccountCreated { .. }
+    )
 }
 
 /// The instructions that recognise views. They keep the prices of those that they replace.
@@ -99,8 +103,8 @@ pub(super) fn instructions<'m, D: Database>(
     let read = if has_constant_gas { sload::<true, _> } else { sload::<false, _> };
     [
         (SLOAD, Instruction::new(read)),
-        (SSTORE, Instruction::new(|step| host::sstore(changing(step)))),
-        (TSTORE, Instruction::new(|step| host::tstore(changing(step)))),
+        (SSTORE, Instruction::new(write::<false, _>)),
+        (TSTORE, Instruction::new(write::<true, _>)),
         (RETURN, Instruction::new(return_unless_view)),
     ]
 }
@@ -113,9 +117,17 @@ fn sload<const HAS_CONSTANT_GAS: bool, D: Database>(step: Step<'_, '_, D>) -> Re
     if HAS_CONSTANT_GAS { constant_gas::sload(step) } else { host::sload(step) }
 }
 
-fn changing<'a, 'm, D: Database>(step: Step<'a, 'm, D>) -> Step<'a, 'm, D> {
-    step.host.chain.views.note_change();
-    step
+/// SSTORE and TSTORE. revm journals no write of the same value, so each write adds an entry whose undoing changes nothing.
+fn write<const IS_TRANSIENT: bool, D: Database>(step: Step<'_, '_, D>) -> Result<(), InstructionResult> {
+    if !step.host.chain.views.watched.is_empty() {
+        let address = step.interpreter.input.target_address;
+        let key = U256::ZERO;
+        let journal = &mut step.host.journaled_state.inner;
+        let had_value = journal.tload(address, key);
+        journal.journal.push(JournalEntry::TransientStorageChange { address, key, had_value });
+    }
+    // A failure ends the frame, and so removes the entry.
+    if IS_TRANSIENT { host::tstore(step) } else { host::sstore(step) }
 }
 
 fn return_unless_view<D: Database>(step: Step<'_, '_, D>) -> Result<(), InstructionResult> {
@@ -123,7 +135,8 @@ fn return_unless_view<D: Database>(step: Step<'_, '_, D>) -> Result<(), Instruct
     let has_output = !interpreter.stack.peek(1)?.is_zero();
     let depth = host.journaled_state.depth();
     let log_count = host.journaled_state.logs().len();
-    let view = if has_output { host.chain.views.returning_view(depth, log_count) } else { None };
+    let journal = &host.journaled_state.inner.journal;
+    let view = if has_output { host.chain.views.returning_view(depth, journal, log_count) } else { None };
     let Some(Call { caller, contract, refusal, .. }) = view else { return control::ret(Step { interpreter, host }) };
 
     // Another sender might have been admitted.

@@ -17,6 +17,12 @@ pub(crate) fn can_create(code: &[u8]) -> bool {
     reachable(code).any(|instruction| matches!(instruction.opcode, CREATE | CREATE2))
 }
 
+/// The code before the first INVALID. Solidity puts data behind that instruction, including the code of the contracts that it creates.
+pub(crate) fn before_data(code: &[u8]) -> &[u8] {
+    let instructions = all(code).take_while(|instruction| instruction.opcode != INVALID);
+    &code[..instructions.map(|instruction| 1 + instruction.operand.len()).sum::<usize>()]
+}
+
 /// The instructions that may run. Compilers put data behind an instruction that ends a run, and only a JUMPDEST ends such a stretch.
 pub(crate) fn reachable(code: &[u8]) -> impl Iterator<Item = Instruction<'_>> {
     let mut is_live = true;

@@ -56,7 +56,7 @@ pub(super) fn prepare(
     }
 
     let earlier = match mode {
-        Some(Mode::Add) => earlier_rules(reader, contract, &mut rules)?,
+        Some(Mode::Add) => earlier_rules(reader, options, contract, &mut rules)?,
         Some(Mode::Replace) | None => None,
     };
     if let Some(earlier) = &earlier {
@@ -78,27 +78,28 @@ pub(super) fn prepare(
     Ok(json!({"rules": rules, "missing": missing, "warnings": warnings, "mode": mode}))
 }
 
-/// The rules that a manager has chosen before. If these are the first ones, the managing organisation may become a reader in `rules`.
-fn earlier_rules(reader: &Reader<'_>, contract: Address, rules: &mut Rules) -> Result<Option<Rules>, RpcError> {
-    match advice::rules_of(reader, contract)? {
-        // The organisation could use the closed contract, and must not lose that by opening it to others.
-        Some(closed) if advice::is_as_deployed(&closed) => {
-            rules.readers.splice(0..0, closed.readers);
-            Ok(None)
-        }
-        Some(earlier) => {
-            reader.spend_gas(COMPILATION_GAS);
-            Ok(Some(earlier))
-        }
-        None => {
-            // Without any reader, no account could mint.
-            let manager = reader.store.records().management(contract)?.manager;
-            if rules.readers.is_empty() && manager.account().is_none() {
-                rules.readers.push(manager.to_string());
-            }
-            Ok(None)
-        }
+/// The rules that a manager has chosen before. If these are the first ones, the present manager may become a reader in `rules`.
+fn earlier_rules(
+    reader: &Reader<'_>,
+    options: &Options,
+    contract: Address,
+    rules: &mut Rules,
+) -> Result<Option<Rules>, RpcError> {
+    let in_force = advice::rules_of(reader, contract)?;
+    if in_force.as_ref().is_some_and(|in_force| !advice::is_as_deployed(in_force)) {
+        reader.spend_gas(COMPILATION_GAS);
+        return Ok(in_force);
     }
+    // The manager must not lose its contract by protecting it. Where contracts start public, it may name other readers in its place.
+    let manager = reader.store.records().management(contract)?.manager;
+    let becomes_reader = match manager.account() {
+        None => in_force.is_some() || options.closes_contracts() || rules.readers.is_empty(),
+        Some(account) => in_force.is_some() && !account.is_zero() && account != contract,
+    };
+    if becomes_reader {
+        rules.readers.insert(0, manager.to_string());
+    }
+    Ok(None)
 }
 
 /// The `earlier` rules contain the entries of their preset, so another preset cannot take its place.

@@ -2,7 +2,7 @@
 //!
 //! A contract may also have a table of [access rules](crate::access_rules). If it has both, both must allow a read, except that
 //! `canReadEvent` does not bind the parties of a transaction, and neither binds a regulator. The table with which a contract
-//! [has started](crate::access_rules::start) leaves the events to `canReadEvent`.
+//! [has started](crate::access_rules::start) leaves the events to `canReadEvent`, except for those parties.
 //!
 //! Rules run on the latest committed state, so a revocation also covers earlier records. A rule allows a read by
 //! returning its own selector, as in ERC-1271. Every other outcome denies it. A change of code alone
@@ -190,14 +190,11 @@ fn yields_to_rule(
     emitter: Address,
     emission: Emission,
 ) -> Result<bool, RpcError> {
-    if reader.store.records().start(emitter)?.is_none() {
+    // The parties of a transaction read its receipt without a call of any contract, so only the table can hide a log from them.
+    if matches!(relation, Relation::Own { .. }) || reader.store.records().start(emitter)?.is_none() {
         return Ok(false);
     }
-    // The parties of a transaction read its receipt without a call of any contract.
-    if emission.is_guarded || matches!(relation, Relation::Own { .. }) {
-        return Ok(emission.is_guarded);
-    }
-    Ok(!public_events::is_public(reader, viewer, emitter, emission.seqno)?)
+    Ok(emission.is_guarded || !public_events::is_public(reader, viewer, emitter, emission.seqno)?)
 }
 
 /// The tables that must all admit the reader of a log: the emitter's own one, or else those of its present code and of the code that it ran.

@@ -276,10 +276,9 @@ impl<'a> Simulation<'a> {
         if let Some(contract) = result.created_address() {
             newcomers.add(contract, Newcomer::OUTERMOST);
         }
-        let is_created = |contract| state.get(&contract).is_some_and(|account| account.is_created());
         // An auditor's run does not report them, and nothing is hidden from it.
         if self.reader.viewer().is_ok_and(|viewer| !viewer.sees_all) {
-            self.earlier_newcomers = newcomers.for_next_call(is_created);
+            self.earlier_newcomers = newcomers.for_next_call(&state);
         }
         self.scratch.commit(state);
     }

@@ -23,12 +23,35 @@ impl World {
         desk
     }
 
+    /// Deploys this init code so that no organisation manages the contract.
+    fn unmanaged(&mut self, code: &[u8]) -> Address {
+        self.transact(ADMIN, CREATE2_PROXY, [&B256::ZERO[..], code].concat().into());
+        CREATE2_PROXY.create2_from_code(B256::ZERO, code)
+    }
+
     /// A `Desk` that no organisation manages. The holder has a position there.
     fn unmanaged_desk(&mut self) -> Address {
         let desk = self.wallet();
         self.transact(RIVAL, desk, set_position(address(HOLDER), POSITION));
         desk
     }
+}
+
+/// Code that creates a contract with CREATE2, calls it, and ends as that call does. [`create_and_call`] makes its input.
+const FACTORY: &str = "365f5f375f5f5f35602001803603905f5f5f3560205ff55af13d5f5f3e6023573d5ffd5b3d5ff3";
+
+/// Code that pushes the selector of `validateUserOp`.
+const ACCOUNT_MARK: &str = "6319822f7c";
+
+/// Code that returns the first storage slot.
+const VIEW: &str = "5f545f5260205ff3";
+
+fn create_and_call(code: &[u8], input: &[u8]) -> Bytes {
+    [&U256::from(code.len()).to_be_bytes::<32>()[..], code, input].concat().into()
+}
+
+fn init_code(runtime: &str) -> Vec<u8> {
+    hex::decode(format!("60{:02x}8060095f395ff3{runtime}", runtime.len() / 2)).unwrap()
 }
 
 #[test]
@@ -108,6 +131,53 @@ fn no_rival_borrows_the_rights_of_an_own_contract() {
 }
 
 #[test]
+fn foreign_code_gets_no_rights_in_an_own_contract() {
+    let mut world = closed_world();
+    let [secret, own] = [(); 2].map(|()| world.desk());
+    let rivals = world.public_desk_of(RIVAL);
+    let read = forward(Scheme::Static, secret, &holders_position());
+    for (contract, code, expected) in [(own, secret, true), (own, rivals, false), (rivals, own, false)] {
+        assert_eq!(world.is_admitted(&org(ADMIN), contract, forward(Scheme::Delegate, code, &read)), expected);
+    }
+
+    // What an open factory creates may be a customer's.
+    let factory = world.install(FACTORY);
+    let read_when_new = create_and_call(&desk_code(""), &read);
+    assert!(world.is_admitted(&org(ADMIN), factory, read_when_new.clone()));
+    world.protect(factory, &json!("none"));
+    assert!(!world.is_admitted(&org(ADMIN), factory, read_when_new));
+}
+
+/// A factory takes the place of CreateX. The new contract calls the rival's, which asks back.
+#[test]
+fn a_rival_does_not_own_what_anyone_can_deploy() {
+    let createx = address!("0xba5Ed099633D3B313e4D5F7bdc1305d3c28ba5Ed");
+    let mut settings = settings_of_revision_5("confidential");
+    settings["instances"][0]["alloc"][createx.to_string()] = json!({"balance": "0x0", "code": format!("0x{FACTORY}")});
+    let mut world = World::with(&settings);
+    let rivals = world.public_desk_of(RIVAL);
+    let victim = createx.create2_from_code(B256::ZERO, desk_code(""));
+    for (asked, expected) in [(rivals, true), (victim, false)] {
+        let callback = forward(Scheme::Call, rivals, &forward(Scheme::Static, asked, &holders_position()));
+        assert_eq!(world.is_admitted(&org(RIVAL), createx, create_and_call(&desk_code(""), &callback)), expected);
+    }
+}
+
+/// Each view passes its input to the rival's contract, and ignores a failure.
+#[test]
+fn a_write_that_does_not_last_leaves_a_view_hidden() {
+    let mut world = closed_world();
+    let rivals = world.public_desk_of(RIVAL);
+    let [with_static_call, with_call] = [format!("73{rivals:x}5afa"), format!("5f73{rivals:x}5af1")]
+        .map(|call| world.unmanaged(&init_code(&format!("365f5f375f5f365f{call}50{VIEW}"))));
+    let write = set_position(address(RIVAL), 1);
+    let undone = input_with_bytes("undo(address,bytes)", &[word(rivals)], &write);
+    assert!(!world.is_admitted(&org(RIVAL), with_static_call, attempt(rivals, &write)));
+    assert!(!world.is_admitted(&org(RIVAL), with_call, undone));
+    assert!(world.is_admitted(&org(RIVAL), with_call, write));
+}
+
+#[test]
 fn an_unmanaged_contract_refuses_only_views() {
     let mut world = closed_world();
     let desk = world.unmanaged_desk();
@@ -135,10 +205,9 @@ fn an_unmanaged_contract_refuses_only_views() {
 fn an_unmanaged_proxy_hides_its_views_in_traces_too() {
     let mut world = closed_world();
     let implementation = world.desk();
-    let code = hex::decode(format!(
-        "602d8060095f395ff3363d3d373d3d3d363d73{implementation:x}5af43d82803e903d91602b57fd5bf3"
-    ))
-    .unwrap();
+    let code =
+        hex::decode(format!("602d8060095f395ff3363d3d373d3d3d363d73{implementation:x}5af43d82803e903d91602b57fd5bf3"))
+            .unwrap();
     world.transact(ADMIN, CREATE2_PROXY, [&B256::ZERO[..], &code].concat().into());
     let proxy = CREATE2_PROXY.create2_from_code(B256::ZERO, code);
     world.transact(RIVAL, proxy, set_position(address(HOLDER), POSITION));
@@ -169,6 +238,93 @@ fn can_read_event_opens_only_events() {
     world.transact(ADMIN, notes, allow(U256::ZERO, org_word(READER), true));
     assert_eq!([READER, RIVAL].map(|number| world.count_logs(&org(number), notes)), [1, 0]);
     assert!(!world.is_admitted(&org(READER), notes, note(1, B256::ZERO)));
+}
+
+#[test]
+fn can_read_event_shows_the_sender_no_more() {
+    let mut world = closed_world();
+    let compiled: Value = serde_json::from_str(include_str!("../contracts/Notes.json")).unwrap();
+    let notes = world.unmanaged(&hex::decode(compiled["bytecode"].as_str().unwrap()).unwrap());
+    world.transact(ADMIN, notes, allow(U256::ZERO, org_word(READER), true));
+    let hash = world.transact(RIVAL, notes, note(1, B256::ZERO));
+    assert_eq!(world.receipt(&org(RIVAL), hash)["logs"], json!([]));
+    assert_eq!([READER, RIVAL].map(|number| world.count_logs(&org(number), notes)), [1, 0]);
+}
+
+#[test]
+fn a_factory_that_was_open_gives_no_power() {
+    let mut world = closed_world();
+    let wrapper = world.desk();
+    let factory = world.install(FACTORY);
+    let is_managed = |world: &mut World, runtime: &str| {
+        let code = init_code(runtime);
+        world.transact(ADMIN, wrapper, forward(Scheme::Call, factory, &create_and_call(&code, &[])));
+        world.rules(factory.create2_from_code(B256::ZERO, code))["manager"] == actor(ADMIN)
+    };
+    assert!(is_managed(&mut world, "00"));
+    world.protect(factory, &json!("none"));
+    assert!(!is_managed(&mut world, "0001"));
+    world.protect(factory, &json!({"readers": [actor(ADMIN)]}));
+    assert!(!is_managed(&mut world, "0002"));
+}
+
+#[test]
+fn a_public_factory_opens_no_wallet_in_a_simulation() {
+    let mut world = closed_world();
+    let factory = world.install(FACTORY);
+    world.protect(factory, &json!("public factory"));
+    for (mark, status) in [("", "0x1"), (ACCOUNT_MARK, "0x0")] {
+        let code = init_code(&format!("{mark}{VIEW}"));
+        let contract = factory.create2_from_code(B256::ZERO, &code);
+        let calls = json!([{"to": factory, "data": create_and_call(&code, &[])}, {"to": contract}]);
+        let blocks = world.result(&org(RIVAL), "eth_simulateV1", json!([{"blockStateCalls": [{"calls": calls}]}]));
+        assert_eq!([0, 1].map(|index| &blocks[0]["calls"][index]["status"]), ["0x1", status], "{blocks}");
+    }
+}
+
+#[test]
+fn a_factory_that_contains_an_account_is_no_wallet() {
+    let mut world = closed_world();
+    let factory = world.install(&format!("5f5f5f5ff500fe5b{ACCOUNT_MARK}"));
+    let protection = world.rules(factory);
+    assert_eq!(protection["manager"], actor(ADMIN));
+    assert_eq!(protection["source"], "hidden views");
+
+    world.result(&org(ADMIN), "access_setManager", json!([factory, actor(READER)]));
+    assert_eq!(world.rules(factory)["rules"]["readers"], json!([]));
+}
+
+#[test]
+fn a_closed_contract_goes_to_its_new_manager() {
+    let mut world = closed_world();
+    let desk = world.desk();
+    let admitted = |world: &mut World| {
+        [ADMIN, READER, HOLDER].map(|number| world.is_admitted(&org(number), desk, holders_position()))
+    };
+    world.result(&org(ADMIN), "access_setManager", json!([desk, actor(READER)]));
+    assert_eq!(admitted(&mut world), [false, true, false]);
+
+    let mut settings = settings_of_revision_5("confidential");
+    settings["instances"][0]["access"] = json!({"contracts": {desk.to_string(): {"manager": actor(HOLDER)}}});
+    world.network.configure(&settings).unwrap();
+    assert_eq!(admitted(&mut world), [false, false, true]);
+    world.result(&org(HOLDER), "access_setManager", json!([desk, "none"]));
+    assert_eq!(admitted(&mut world), [false, false, true]);
+}
+
+#[test]
+fn the_present_manager_stays_a_reader() {
+    let mut world = closed_world();
+    let [handed_over, opened] = [(); 2].map(|()| world.desk());
+    world.result(&org(ADMIN), "access_setManager", json!([handed_over, actor(READER)]));
+    world.protect(opened, &json!("none"));
+    for (contract, manager) in [(handed_over, READER), (opened, ADMIN)] {
+        let params = json!([contract, {"readers": [actor(HOLDER)]}, "add"]);
+        let prepared = world.result(&org(manager), "access_prepareRules", params);
+        let mut readers: Vec<String> = serde_json::from_value(prepared["rules"]["readers"].clone()).unwrap();
+        readers.sort();
+        assert_eq!(readers, [actor(HOLDER), actor(manager)]);
+    }
 }
 
 #[test]
@@ -216,12 +372,16 @@ fn a_concealed_party_costs_the_deployer_its_claim() {
     let mut world = closed_world();
     let (deployer, other) = (address(ADMIN).into_word(), address(HOLDER));
     let packed = B256::right_padding_from(other.as_slice());
-    // Each returns 32 bytes of code, and takes what follows as its arguments. The second has the other party as a constant.
+    // Each returns 32 bytes of code, and takes what follows as its arguments. The others have another party as a constant.
     let plain = format!("60208060095f395ff3{}", "5b".repeat(32));
     let with_constant = format!("60208060095f395ff373{other:x}{}", "5b".repeat(11));
-    for (code, arguments, is_managed) in
-        [(&plain, &[deployer][..], true), (&plain, &[deployer, packed], false), (&with_constant, &[deployer], false)]
-    {
+    let with_leading_zero = format!("60208060095f395ff372{}{}", hex::encode(&other[1..]), "5b".repeat(12));
+    for (code, arguments, is_managed) in [
+        (&plain, &[deployer][..], true),
+        (&plain, &[deployer, packed], false),
+        (&with_constant, &[deployer], false),
+        (&with_leading_zero, &[deployer], false),
+    ] {
         let code = [hex::decode(code).unwrap(), arguments.concat()].concat();
         world.transact(ADMIN, CREATE2_PROXY, [&B256::ZERO[..], &code].concat().into());
         let manager = world.rules(CREATE2_PROXY.create2_from_code(B256::ZERO, code))["manager"].take();
