@@ -15,7 +15,7 @@ const asHolder = await keystoreOf("holder", holder);
 
 const [url] = (await run("node_modules/@synod/contracts/synod-login", [...asRegistrar, ...asHolder])).split("\n");
 const foundry = (program, ...args) => run(program, args, { env: { ETH_RPC_URL: url, FOUNDRY_ROOT: ".", FOUNDRY_BROADCAST: `${scratch}/broadcast` } });
-const protectToken = (address) => protect(gateway, address, { readers: [registrar.address] }, { replace: true });
+const protectToken = (address) => protect(gateway, address, { readers: [registrar.address] });
 
 test("forge create deploys, and cast sends and calls as two accounts", async () => {
   const created = await foundry("forge", "create", "contracts/Share.sol:Share", "--broadcast", ...asRegistrar, "--constructor-args", registrar.address);

@@ -38,7 +38,7 @@ export async function deploy({ abi, bytecode }, ...args) {
 /** A token of which the registrar holds 500 units, and reads all. Its organisation is no reader, so that one gateway suffices to test refusals. */
 export async function protectedShare() {
   const token = await deploy(share, registrar.address);
-  await protect(gateway, token.target, { readers: [registrar.address] }, { replace: true });
+  await protect(gateway, token.target, { readers: [registrar.address] });
   return token;
 }
 

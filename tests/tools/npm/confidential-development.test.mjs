@@ -22,8 +22,8 @@ const REFUSED = /access rules/;
 const MONTH = 30 * 86_400;
 
 const token = await new ethers.ContractFactory(Token.abi, Token.bytecode, issuer).deploy();
-// These rules replace the right of the sandbox's organisation, which every account at the plain URL would have.
-await protect(url, token.target, { readers: [issuer.address] }, { replace: true });
+// The issuer takes the place of the sandbox's organisation, whose right every account at the plain URL would have.
+await protect(url, token.target, { readers: [issuer.address] });
 const payment = await token.transfer(holder, 5);
 /** @type {(runner: unknown) => Promise<bigint>} */
 const balance = (runner) => token.connect(runner).balanceOf(holder.address);

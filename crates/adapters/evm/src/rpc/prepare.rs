@@ -96,7 +96,9 @@ fn earlier_rules(
         None => in_force.is_some() || options.closes_contracts() || rules.readers.is_empty(),
         Some(account) => in_force.is_some() && !account.is_zero() && account != contract,
     };
-    if becomes_reader {
+    // All users of a gateway have their organisation's rights. A manager that names the issuer's account does not want that.
+    let names_address = rules.readers.iter().any(|listed| listed.starts_with("0x"));
+    if becomes_reader && !names_address {
         rules.readers.insert(0, manager.to_string());
     }
     Ok(None)

@@ -74,6 +74,8 @@ pub struct ContractProtectArgs {
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(PRESETS))]
     pub preset: Option<String>,
     /// An address, or the name or ID of an actor, that may call all functions and read all events. Can be repeated.
+    ///
+    /// In a contract's first rules, an address takes the place of your organisation.
     #[arg(long, value_name = "ACCOUNT|ACTOR")]
     pub reader: Vec<String>,
     /// A function that everyone may call, such as 'mint(address,uint256)'. Can be repeated.

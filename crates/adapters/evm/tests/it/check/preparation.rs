@@ -95,6 +95,14 @@ fn a_second_protect_adds_unless_it_replaces() {
 }
 
 #[test]
+fn a_named_address_takes_the_place_of_the_organisation() {
+    let mut chain = Chain::new();
+    let token = chain.deploy(ISSUER, "Share", &[]);
+    let named = json!({"readers": [ISSUER.address().to_string()]});
+    assert_eq!(prepare(&mut chain, token, &named, "add")["readers"], named["readers"]);
+}
+
+#[test]
 fn an_open_contract_gets_its_manager_if_it_has_no_reader() {
     let mut chain = new_chain();
     let token = chain.deploy(ISSUER, "Share", &[]);
