@@ -109,10 +109,10 @@ impl NetworkDir {
     /// # Errors
     /// If the network file is unusable.
     pub fn nodes(&self) -> Result<Vec<LocalNode>, Failure> {
-        let network = Network::load(&self.path)?;
+        // The file's identity may be unusable, and about to be replaced.
+        let entries = Network::load_nodes(&self.path)?;
         let own = |entry: &NodeEntry| entry.dir.as_deref() == Some(self.node(entry.id.0).path());
-        let nodes: Vec<_> =
-            network.nodes.iter().filter(|entry| own(entry)).map(|entry| self.node(entry.id.0)).collect();
+        let nodes: Vec<_> = entries.iter().filter(|entry| own(entry)).map(|entry| self.node(entry.id.0)).collect();
         if nodes.is_empty() {
             let what = format!("{} lists no node with a directory node-N next to it", self.network_file().display());
             return Err(Failure::new(what, "correct the file, or choose another --dir"));
@@ -226,7 +226,11 @@ impl LocalNode {
 
 /// The paths PATH.crt and PATH.key, made absolute because the network's directory may be elsewhere.
 fn identity_files(path: &Path) -> Result<IdentityFiles, Failure> {
-    std::path::absolute(path).map(IdentityFiles::of).hint("set --identity to PATH of PATH.crt and PATH.key")
+    let files = std::path::absolute(path).map(IdentityFiles::of);
+    let files = files.hint("set --identity to PATH of PATH.crt and PATH.key")?;
+    // The network file keeps these paths, so a typing error would stop each later start too.
+    synod_files::certificates(&files.certificate)?;
+    Ok(files)
 }
 
 /// The addresses on which a node listens.

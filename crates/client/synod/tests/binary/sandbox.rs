@@ -109,6 +109,8 @@ fn a_stopped_sandbox_resumes() {
     let dir = tempfile::tempdir().unwrap();
     assert!(exec(dir.path(), "synod log put --key 1 --message kept").status.success());
     let service = fs::read(dir.path().join("service.crt")).unwrap();
+    let mistyped = sandbox(&["--identity", "membr", "--exec", "true", "--dir"]).arg(dir.path()).output().unwrap();
+    assert!(text(&mistyped.stderr).contains("membr.crt"), "{}", text(&mistyped.stderr));
     let output = exec(dir.path(), "synod log get --key 1");
     assert_eq!(text(&output.stdout), "kept\n", "{}", text(&output.stderr));
     assert_eq!(fs::read(dir.path().join("service.crt")).unwrap(), service);
