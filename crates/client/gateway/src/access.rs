@@ -198,7 +198,7 @@ pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then_some(token.trim_start())
 }
 
-const NO_TOKEN: Denied = "the URL lacks the gateway's token\n\
+const NO_TOKEN: Denied = "the URL lacks the gateway's token, or has another one\n\
     hint: append /TOKEN to the host and port; at its start, the gateway names the file that has the token\n";
 
 #[cfg(test)]

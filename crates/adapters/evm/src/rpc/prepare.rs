@@ -110,7 +110,7 @@ fn keep_preset(earlier: &Rules, rules: &mut Rules) -> Result<(), RpcError> {
     let wanted = rules.preset.get_or_insert_with(|| in_force.clone());
     if wanted != in_force {
         return Err(RpcError::invalid_params(format!(
-            "the rules in force have the preset {in_force}; to choose {wanted}, replace them"
+            "the rules in force have the preset {in_force}; to choose {wanted}, replace them, as --replace does"
         )));
     }
     Ok(())

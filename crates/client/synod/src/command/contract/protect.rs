@@ -73,6 +73,8 @@ async fn prepare(
     let caller_warnings = draft.add_callers(&args.allow, &contract.actors)?;
     let rules = draft.resolve(&contract.actors)?;
     if written == Rules::default() && rules.functions.is_empty() && rules.events.is_empty() && args.accept.is_empty() {
+        // Nodes recognise a standard by calls, which a closed contract refuses to other organisations.
+        contract.check_may_set_rules(before)?;
         let hint =
             "name who may use it, with --open, --allow, --reader or --rules; synod contract open makes it public";
         return Err(Failure::new(format!("{} follows no standard that has a preset", contract.address), hint));
