@@ -5,7 +5,6 @@
 use synod_evm::jsonrpc::{Body, CHECK_RULES, Request, SET_MANAGER, SET_RULES, mentions};
 
 use crate::Access;
-use crate::users::Refused;
 
 /// The methods that need the right `manage`. A check uses the manager's right to the contract's storage.
 pub(crate) const MANAGING: [&str; 3] = [SET_RULES, SET_MANAGER, CHECK_RULES];
@@ -27,8 +26,8 @@ pub(crate) fn replacement(method: &str) -> Option<&'static str> {
     MESSAGE_RULES.into_iter().find(|(former, _)| *former == method).map(|(_, current)| current)
 }
 
-/// Checks a JSON-RPC body that has come with the gateway's token, and without a login.
-pub(crate) fn check_token(access: &Access, body: &[u8]) -> Result<(), Refused> {
+/// Checks a JSON-RPC body that has come with the gateway's token, and without a login. An error is the text of the refusal.
+pub(crate) fn check_token(access: &Access, body: &[u8]) -> Result<(), String> {
     if access.token.is_none() || access.may_manage {
         return Ok(());
     }
@@ -41,10 +40,10 @@ pub(crate) fn check_token(access: &Access, body: &[u8]) -> Result<(), Refused> {
     let mut requests = body.items.into_iter().filter_map(|item| Request::parse(item).ok());
     match requests.find(|request| MANAGING.contains(&&*request.method)) {
         None => Ok(()),
-        Some(Request { method, .. }) => Err(Refused::Forbidden(format!(
+        Some(Request { method, .. }) => Err(format!(
             "{method} needs the right to manage contracts, which this token lacks; \
              hint: start synod gateway --manage, and use the URL that it prints"
-        ))),
+        )),
     }
 }
 
@@ -69,7 +68,7 @@ mod tests {
         ] {
             let refusal = check_token(&default, body.as_bytes()).err();
             assert_eq!(refusal.is_some(), needs_right, "{body}");
-            assert!(refusal.is_none_or(|refusal| refusal.to_string().contains("--manage")));
+            assert!(refusal.is_none_or(|refusal| refusal.contains("--manage")));
             assert_eq!(check_token(&manager, body.as_bytes()), Ok(()));
             assert_eq!(check_token(&Access::default(), body.as_bytes()), Ok(()));
         }

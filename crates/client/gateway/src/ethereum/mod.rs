@@ -49,7 +49,8 @@ pub(crate) async fn json_rpc(
     } else {
         examine(user, endpoint, &body, is_logged)
     };
-    let decision = if user.is_some() { decision } else { rights::check_token(&state.access, &body) };
+    let decision =
+        if user.is_some() { decision } else { rights::check_token(&state.access, &body).map_err(Refused::Forbidden) };
     if decision.is_ok()
         && let Some(refusal) = principals::refusal(state, upstream.user, &body).await
     {

@@ -153,5 +153,5 @@ fn refused(answer: &synod_client::Response) -> Failure {
     Failure::new(answer.summary(), hint)
 }
 
-/// The command has its result before it looks for a shared message, so it does not wait out an election for that.
+/// How long `synod log` checks whether a message is shared. It has its result by then, so it does not wait for an election.
 const SHARED_CHECK_TIME_MAX: Duration = Duration::from_secs(2);
