@@ -53,11 +53,12 @@ fn ask(sandbox: &Sandbox, command: &str) -> Value {
     serde_json::from_str(&output).unwrap_or(Value::String(output))
 }
 
-/// Whether the values are equal, except that a later version may add fields.
+/// Whether the values are equal, except that a later version may add fields, and reword hints.
 fn contains(value: &Value, part: &Value) -> bool {
     match (value, part) {
         (Value::Object(value), Value::Object(part)) => {
-            part.iter().all(|(key, part)| value.get(key).is_some_and(|value| contains(value, part)))
+            let mut lasting = part.iter().filter(|(key, _)| *key != "hint");
+            lasting.all(|(key, part)| value.get(key).is_some_and(|value| contains(value, part)))
         }
         (Value::Array(values), Value::Array(parts)) => {
             values.len() == parts.len() && values.iter().zip(parts).all(|(value, part)| contains(value, part))
