@@ -4,37 +4,17 @@
 //! knows those of the epoch in which it leaves. So the decision only marks the rotation as due. The leader requests it in a second
 //! transaction, after the change of the node list has ended that epoch.
 
-use std::collections::BTreeSet;
-
-use synod_types::ActorId;
-
 use crate::actions::request_rotation;
 use crate::context::Work;
 use crate::event::Event;
-use crate::protocol::Feature;
 use crate::refused::Refused;
-use crate::tables::{Mark, ROTATION_DUE, Read, Tables};
+use crate::tables::{ROTATION_DUE, Tables};
 
 impl Tables<'_> {
     /// Whether a convicted node or a former operator may know the service key.
     pub fn is_rotation_due(&self) -> bool {
         ROTATION_DUE.has(self.0, &())
     }
-}
-
-/// Marks a rotation as due if a decision has taken the last node from an organisation.
-///
-/// An organisation that keeps a node would get the new key too, so the replacement of a machine needs no rotation.
-pub(crate) fn note_departed_operator(work: &mut Work<'_>) -> Read<()> {
-    if !work.tables().has(Feature::RotationAfterOperator)? {
-        return Ok(());
-    }
-    let before = operators(Tables(work.state))?;
-    let after = operators(work.tables())?;
-    if !before.is_subset(&after) {
-        ROTATION_DUE.put(&mut work.tx, &(), &Mark {});
-    }
-    Ok(())
 }
 
 /// Replaces the service key, if that is due.
@@ -46,9 +26,4 @@ pub(crate) fn rotate_service_key(work: &mut Work<'_>) -> Result<(), Refused> {
     ROTATION_DUE.remove(&mut work.tx, &());
     work.events.push(Event::ServiceKeyReplaced);
     Ok(())
-}
-
-/// The organisations that own a node.
-fn operators(tables: Tables<'_>) -> Read<BTreeSet<ActorId>> {
-    Ok(tables.nodes()?.values().map(|node| node.owner).collect())
 }

@@ -17,13 +17,13 @@ use crate::format::bounded::List;
 use crate::limits::{EVIDENCE_PER_PROPOSAL_MAX, EXPIRED_PER_TRANSACTION_MAX};
 use crate::policy::{Policy, Verdict};
 use crate::proposals::facts::Facts;
+use crate::proposals::operators::note_departed_operator;
 use crate::proposals::outdated::outdated_settings;
 use crate::proposals::powers::further_policies;
 use crate::proposals::replaced_settings::record_replaced;
 use crate::proposals::succession::{outdated_successions, remove_ballots, with_new_key};
 use crate::proposals::tally::Tally;
 use crate::protocol::Feature;
-use crate::service_key::note_departed_operator;
 use crate::tables::{
     ABANDONED, DECIDED, DECISIONS, EXPIRING, Mark, NODES, NODES_PENDING, OPEN, PROPOSALS, ProposalId, Read, Tables,
 };

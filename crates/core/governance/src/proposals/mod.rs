@@ -3,6 +3,7 @@
 pub mod ballot;
 pub mod decide;
 pub mod facts;
+mod operators;
 pub mod outdated;
 pub mod powers;
 pub mod propose;
