@@ -16,8 +16,8 @@ use synod_kv::State;
 use synod_types::{ActorId, AdapterId, Seqno, Time, View};
 use synod_worker::feed::{Page, Subscriber};
 use synod_worker::{
-    ActorFacts, ActorKind, AdapterKit, Apply, BlockEnv, Call, Configure, DecidedSettings, Execute, Executed, Method, Plan, Reply,
-    Request, SpeculationContext, Speculations, Then, ToWorker, Worker, WorkerSnapshot,
+    ActorFacts, ActorKind, AdapterKit, Apply, BlockEnv, Call, Configure, DecidedSettings, Execute, Executed, Method,
+    Plan, Reply, Request, SpeculationContext, Speculations, Then, ToWorker, Worker, WorkerSnapshot,
 };
 
 /// The adapter under test is the first one.

@@ -107,7 +107,8 @@ impl Chain {
         let reader = self.network.worker.reader();
         let snapshot = reader.latest();
         let subscriber = Subscriber { actor: party.actor(), now: self.network.time, only: Vec::new() };
-        let frontends: Vec<_> = [EVM, LOG, PAYLOADS].into_iter().filter_map(|adapter| reader.frontend(adapter)).collect();
+        let frontends: Vec<_> =
+            [EVM, LOG, PAYLOADS].into_iter().filter_map(|adapter| reader.frontend(adapter)).collect();
         let mut pages = Vec::new();
         let mut first = Seqno(1);
         while first <= snapshot.seqno {
@@ -139,7 +140,14 @@ impl Chain {
     }
 
     /// The status and the body of the response to a request for another adapter.
-    pub fn request(&mut self, party: Party, adapter: AdapterId, method: Method, target: &str, body: &str) -> (u16, String) {
+    pub fn request(
+        &mut self,
+        party: Party,
+        adapter: AdapterId,
+        method: Method,
+        target: &str,
+        body: &str,
+    ) -> (u16, String) {
         let Network { worker, time, seed, .. } = &mut self.network;
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let actor = party.actor();

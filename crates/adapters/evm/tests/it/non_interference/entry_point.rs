@@ -334,8 +334,10 @@ fn an_account_that_is_funded_in_advance_can_pay() {
             chain.deploy(ISSUER, "SimpleAccountFactory7", &arguments![entry_point])
         };
         let owner_and_salt = arguments![BUYER.address(), 0];
-        let lookup = call_object(BUYER.address(), &Message::new(factory, "getAddress(address,uint256)", &owner_and_salt));
-        let account = Address::from_word(serde_json::from_value(chain.result(BUYER, "eth_call", &json!([lookup]))).unwrap());
+        let lookup =
+            call_object(BUYER.address(), &Message::new(factory, "getAddress(address,uint256)", &owner_and_salt));
+        let account =
+            Address::from_word(serde_json::from_value(chain.result(BUYER, "eth_call", &json!([lookup]))).unwrap());
         let token = chain.deploy(ISSUER, "Share", &[]);
         chain.protect(ISSUER, token, &json!({"preset": "erc20", "readers": [ISSUER.id()]}));
         chain.send(ISSUER, Message::new(token, "mint(address,uint256)", &arguments![account, BALANCE]));

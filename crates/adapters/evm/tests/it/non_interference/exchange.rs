@@ -29,7 +29,10 @@ fn a_pair_in_the_factory_of_another_bank_works() {
         }
         chain.send(RIVAL, Message::new(pair, "mint(address)", &arguments![RIVAL.address()]));
         chain.send(RIVAL, pay_in(tokens[0], 1_000));
-        chain.send(BUYER, Message::new(pair, "swap(uint256,uint256,address,bytes)", &arguments![0, 900, BUYER.address(), ""]));
+        chain.send(
+            BUYER,
+            Message::new(pair, "swap(uint256,uint256,address,bytes)", &arguments![0, 900, BUYER.address(), ""]),
+        );
         chain.send(RIVAL, Message::new(pair, "transfer(address,uint256)", &arguments![pair, 500_000]));
         chain.send(RIVAL, Message::new(pair, "burn(address)", &arguments![RIVAL.address()]));
 

@@ -26,10 +26,14 @@ pub(super) fn beside_desk(network_file: &Path, tls: Option<&Path>) -> Result<Opt
         return Ok(Some(identity));
     }
     // Operators also give this name to the certificate of --tls.
-    if tls.is_some_and(|tls| IdentityFiles::of(tls).certificate.canonicalize().ok() == certificate.canonicalize().ok()) {
+    if tls.is_some_and(|tls| IdentityFiles::of(tls).certificate.canonicalize().ok() == certificate.canonicalize().ok())
+    {
         return Ok(None);
     }
-    Err(Failure::new(format!("{} was issued without --gateway, so its key can vote", certificate.display()), ISSUE_LEAF))
+    Err(Failure::new(
+        format!("{} was issued without --gateway, so its key can vote", certificate.display()),
+        ISSUE_LEAF,
+    ))
 }
 
 /// The certificate that the network file names, if it is `desk`. The caller loads that file next, and reports its errors.
