@@ -176,6 +176,8 @@ fn members_recover_from_the_bucket_alone() {
     // The downloaded objects are a backup in a directory.
     desk.run(&desk.approve_recovery("local", "one", "one/constitution.toml"));
     let _node = desk.start("local", &identity, &blocks);
+    // Commands have pinned the key of the first recovery, which this second one does not know.
+    desk.run("cp local/service.crt service.crt");
     assert_eq!(desk.run(&format!("synod payload get {kept}")).stdout, "kept\n");
 }
 

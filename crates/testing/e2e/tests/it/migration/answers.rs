@@ -53,11 +53,11 @@ fn ask(sandbox: &Sandbox, command: &str) -> Value {
     serde_json::from_str(&output).unwrap_or(Value::String(output))
 }
 
-/// Whether the values are equal, except that a later version may add fields, and reword hints.
+/// Whether the values are equal, except that a later version may add fields, and change the [`VARIABLE_KEYS`].
 fn contains(value: &Value, part: &Value) -> bool {
     match (value, part) {
         (Value::Object(value), Value::Object(part)) => {
-            let mut lasting = part.iter().filter(|(key, _)| *key != "hint");
+            let mut lasting = part.iter().filter(|(key, _)| !VARIABLE_KEYS.contains(&key.as_str()));
             lasting.all(|(key, part)| value.get(key).is_some_and(|value| contains(value, part)))
         }
         (Value::Array(values), Value::Array(parts)) => {
@@ -66,6 +66,9 @@ fn contains(value: &Value, part: &Value) -> bool {
         _ => value == part,
     }
 }
+
+/// Hints are text for people. The end of a service key comes from `service.crt`, which clients replace after a rotation.
+const VARIABLE_KEYS: [&str; 2] = ["hint", "key_until"];
 
 const ANSWERS: &str = "answers.json";
 const LASTING_ANSWERS: &str = "lasting-answers.json";
