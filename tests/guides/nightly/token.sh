@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Tests and deploys a protected token with Hardhat 3, from an empty folder.
+# shellcheck disable=SC2119 # The sandbox has no options.
 # shellcheck source=../reader.bash
 source "$(dirname "$0")/../reader.bash"
 
