@@ -117,7 +117,7 @@ fn adds_to_the_rules_and_reads_them_back(vault: &Vault<'_>) {
     vault.write("printed.toml", &vault.command("show", "--rules").succeeded().stdout);
     vault.command("unprotect", "--yes").succeeded();
     assert!(!vault.is_refused(LOCKED_OF));
-    vault.command("protect", "--rules printed.toml").succeeded();
+    vault.command("protect", "--rules printed.toml --replace").succeeded();
     assert_eq!(vault.protection(), added);
 }
 
