@@ -65,6 +65,7 @@ fn operators_found_and_recover_without_a_shell() {
     world.refused(&other, "the node belongs to the network");
 
     // One of them continues its own ledger.
+    world.run("cp net/service.crt founding.crt");
     let copy = format!("copy-{}", newest.name);
     let finish = world.approve_recovery(newest, &copy, "own");
     let spare = if newest.name == east.name { south } else { east };
@@ -83,8 +84,9 @@ fn operators_found_and_recover_without_a_shell() {
     world.run(&format!("for name in north south; do synod ballot submit {id} accept --identity $name; done"));
     world.uses_node(5, spare);
 
-    // All disks are lost too.
+    // All disks are lost too. Commands may have pinned the key of the first recovery, which the copy lacks.
     drop((nodes, joined));
+    world.run("cp founding.crt net/service.crt");
     let rescue = world.boot_blank(north);
     let finish = format!("{} {}", world.approve_recovery(north, &copy, "uploaded"), north.options());
     world.refused(&finish, "the node has no ledger");
