@@ -1,8 +1,7 @@
 //! `bench call`: an account reads its balance of a token.
 
-use std::time::{Duration, SystemTime};
-
 use alloy_primitives::{Address, eip191_hash_message, hex};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use synod_client::{Client, Request, Response};
 
@@ -58,7 +57,8 @@ async fn log_in(client: &Client, account: &Account, statement: &str) -> Result<S
     let text = |value: Value| value.as_str().unwrap_or_default().to_owned();
     let chain_id = quantity(&rpc::call(client, "eth_chainId", json!([])).await?)?;
     let nonce = text(rpc::call(client, "synod_nonce", json!([])).await?);
-    let [now, end] = [0, 24].map(|hours| humantime::format_rfc3339(SystemTime::now() + Duration::from_hours(hours)));
+    let now = Timestamp::now();
+    let end = now + SignedDuration::from_hours(24);
     let message = format!(
         "localhost wants you to sign in with your Ethereum account:\n{}\n\n{statement}\n\nURI: http://localhost\n\
          Version: 1\nChain ID: {chain_id}\nNonce: {nonce}\nIssued At: {now}\nExpiration Time: {end}",

@@ -89,7 +89,7 @@ fn of_access(actors: &Actors<'_>, before: &Value, after: &Value) -> Vec<String> 
 
 /// Whether the scope of `regulator` has no further contract than `earlier`, and ends no later.
 fn is_within(regulator: &Value, earlier: &Value) -> bool {
-    let end = |scope: &Value| humantime::parse_rfc3339(scope["until"].as_str()?).ok();
+    let end = |scope: &Value| synod_evm::utc_seconds(scope["until"].as_str()?);
     let (Some(end), Some(earlier_end)) = (end(regulator), end(earlier)) else { return false };
     end <= earlier_end && texts(&regulator["contracts"]).is_subset(&texts(&earlier["contracts"]))
 }

@@ -1,7 +1,8 @@
 //! The text form of governance events, from the documents of [`synod_governance::view`].
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
+use jiff::civil::{DateTime, datetime};
 use serde_json::Value;
 use synod_governance::entries::PolicyCount;
 use synod_types::Time;
@@ -111,13 +112,21 @@ pub fn policies(policies: &Value) -> Vec<String> {
 /// A ledger time in microseconds as RFC 3339.
 pub fn time(time: Time) -> String {
     // A ledger may contain any number, but RFC 3339 ends with the year 9999.
-    if time.0 >= YEAR_10000_US {
-        return format!("{} us", time.0);
+    match UNIX_EPOCH.checked_add(Duration::from_micros(time.0)) {
+        Ok(utc) => format!("{utc:.3}Z"),
+        Err(_) => format!("{} us", time.0),
     }
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_micros(time.0)).to_string()
 }
 
-const YEAR_10000_US: u64 = 253_402_300_800_000_000;
+/// Seconds since 1970 as RFC 3339, or as a number after the year 9999.
+pub fn date(seconds: u64) -> String {
+    match UNIX_EPOCH.checked_add(Duration::from_secs(seconds)) {
+        Ok(utc) => format!("{utc}Z"),
+        Err(_) => format!("timestamp {seconds}"),
+    }
+}
+
+const UNIX_EPOCH: DateTime = datetime(1970, 1, 1, 0, 0, 0, 0);
 
 fn indented(lines: &Value) -> impl Iterator<Item = String> {
     lines.as_array().into_iter().flatten().filter_map(Value::as_str).map(|line| format!("  {line}"))
@@ -191,5 +200,12 @@ mod tests {
     fn a_time_is_shown_as_rfc_3339_to_the_millisecond() {
         assert_eq!(time(Time(1_800_000_000_123_456)), "2027-01-15T08:00:00.123Z");
         assert_eq!(time(Time(u64::MAX)), "18446744073709551615 us");
+    }
+
+    #[test]
+    fn every_timestamp_can_be_shown() {
+        assert_eq!(date(253_402_300_799), "9999-12-31T23:59:59Z");
+        assert_eq!(date(253_402_300_800), "timestamp 253402300800");
+        assert_eq!(date(u64::MAX), "timestamp 18446744073709551615");
     }
 }

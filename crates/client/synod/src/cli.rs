@@ -29,6 +29,7 @@ mod recover;
 mod release;
 mod sandbox;
 mod source;
+mod times;
 mod verify;
 
 use std::path::PathBuf;
@@ -341,7 +342,7 @@ mod tests {
             "synod proposal submit f.toml --nodes n --identity i --expires 7d --note why",
             "synod proposal submit f.toml --dry-run --nodes n",
             "synod proposal submit --prepared p.json --signature p.sig --nodes n",
-            "synod proposal prepare f.toml --out p.tbs --expires 7d --nodes n",
+            "synod proposal prepare f.toml --out p.tbs --expires 1h30m --nodes n",
             "synod proposal list --mine --nodes n",
             "synod proposal show 7 --json --nodes n",
             "synod proposal withdraw 7 --nodes n",
@@ -372,6 +373,7 @@ mod tests {
             "synod bench log --connections 1 --depth 1000 --nodes n",
             "synod bench log --reads 100 --live --nodes n",
             "synod bench transfer --batch 10 --rate 100 --duration 5 --nodes n",
+            "synod bench log --duration 1m30s --nodes n",
             "synod bench erc20 --json --nodes n",
             "synod bench replay a.json.gz b.json.gz --batch 100 --nodes n",
         ] {
@@ -391,7 +393,7 @@ mod tests {
             "synod proposal submit --nodes n",
             "synod proposal submit f.toml --prepared p --signature s --nodes n",
             "synod proposal submit --prepared p --nodes n",
-            "synod proposal submit f.toml --expires 7w --nodes n",
+            "synod proposal submit f.toml --expires 7 --nodes n",
             "synod proposal list --mine --all --nodes n",
             "synod ballot submit --nodes n",
             "synod ballot submit 7 --nodes n",

@@ -8,7 +8,8 @@
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
-use std::time::SystemTime;
+
+use jiff::Timestamp;
 
 use crate::HostError;
 use crate::error::explained;
@@ -47,7 +48,7 @@ pub fn quarantine_if_final(directory: &Path, error: &HostError) {
 
 /// Quarantines the directory, with the reason for the operator.
 pub fn quarantine(directory: &Path, reason: &str) -> io::Result<()> {
-    let text = format!("{}  {reason}\n", humantime::format_rfc3339_seconds(SystemTime::now()));
+    let text = format!("{:.0}  {reason}\n", Timestamp::now());
     if device::is_device(directory) {
         return device::write_mark(directory, &text);
     }
@@ -98,7 +99,7 @@ mod tests {
         let mark = fs::read_to_string(path.join(NAME)).unwrap();
         assert_eq!(mark.lines().count(), 1);
         let (time, _) = mark.split_once(' ').unwrap();
-        assert!(time.len() == 20 && humantime::parse_rfc3339(time).is_ok(), "{time}");
+        assert!(time.len() == 20 && time.parse::<Timestamp>().is_ok(), "{time}");
         fs::remove_file(path.join(NAME)).unwrap();
         check(path).unwrap();
     }

@@ -18,6 +18,7 @@ const FORBIDDEN: &[(&str, &str)] = &[
     ("SystemTime", "time comes in with the event"),
     ("UNIX_EPOCH.elapsed", "time comes in with the event"),
     ("Instant::now", "time comes in with the event"),
+    ("Timestamp::now", "time comes in with the event"),
     ("thread_rng", "randomness comes in as a seed"),
     ("rand::random", "randomness comes in as a seed"),
     ("RandomState", "iteration order must not depend on the process"),

@@ -6,13 +6,13 @@
 
 use std::iter::Peekable;
 use std::str::Split;
-use std::time::UNIX_EPOCH;
 
 use alloy_primitives::{Address, eip191_hash_message, hex};
 use synod_types::{ActorId, Time};
 
 use super::login::Login;
 use crate::formats::signed;
+use crate::formats::utc::utc_seconds;
 
 /// The statement that every message must contain.
 pub const LOGIN_STATEMENT: &str = "Allow this site to read all confidential data of my account on Synod.";
@@ -63,9 +63,9 @@ pub(crate) fn parse(actor: ActorId, message: &str) -> Result<Login, MessageRefus
     lines.field("Version", |version| (version == "1").then_some(()))?;
     let chain_id = lines.field("Chain ID", |id| id.parse().ok())?;
     let nonce = lines.field("Nonce", Some)?;
-    lines.field("Issued At", seconds)?;
-    let expires = lines.field("Expiration Time", seconds)?;
-    let not_before = lines.optional("Not Before", seconds)?.unwrap_or_default();
+    lines.field("Issued At", utc_seconds)?;
+    let expires = lines.field("Expiration Time", utc_seconds)?;
+    let not_before = lines.optional("Not Before", utc_seconds)?.unwrap_or_default();
     lines.optional("Request ID", Some)?;
     if lines.0.next().is_some() {
         return Err(MessageRefused::TrailingLines);
@@ -95,11 +95,6 @@ impl<'m> Lines<'m> {
         let is_next = self.0.peek().is_some_and(|line| line.starts_with(name));
         is_next.then(|| self.field(name, parse)).transpose()
     }
-}
-
-/// A time of RFC 3339 in UTC, as seconds since 1970.
-fn seconds(text: &str) -> Option<u64> {
-    Some(humantime::parse_rfc3339(text).ok()?.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 /// The longest message of a login, in bytes: the fields take 400, and a URI may take the rest.

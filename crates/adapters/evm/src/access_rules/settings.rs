@@ -1,7 +1,6 @@
 //! The setting `access` of a live instance: what members decide about access rules.
 
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
 
 use alloy_primitives::{Address, B256};
 use serde::Deserialize;
@@ -17,6 +16,7 @@ use super::table::{Principal, Table};
 use crate::error::StateError;
 use crate::formats::hex;
 use crate::formats::json_keys::{distinct, not_null};
+use crate::formats::utc::utc_seconds;
 
 /// The setting. Members can leave out every key.
 #[derive(Debug, Default, Deserialize)]
@@ -219,10 +219,9 @@ impl Regulator {
         if self.contracts.len() > SCOPE_CONTRACTS_MAX {
             return Err(format!("a scope has at most {SCOPE_CONTRACTS_MAX} contracts"));
         }
-        let until = humantime::parse_rfc3339(&self.until).ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        let until = until.ok_or("until is a time in UTC, such as 2030-12-31T23:59:59Z")?;
+        let until = utc_seconds(&self.until).ok_or("until is a time in UTC, such as 2030-12-31T23:59:59Z")?;
         let contracts = self.contracts.iter().map(|Contract(address)| (*address).into()).collect();
-        Ok(Scope { until: until.as_secs(), contracts })
+        Ok(Scope { until, contracts })
     }
 }
 

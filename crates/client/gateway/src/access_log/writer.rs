@@ -5,8 +5,9 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
@@ -151,7 +152,7 @@ impl Writer {
 
     /// A line takes its number once the file has a part of it, because the rest will follow.
     fn write(&mut self, event: &'static str, fields: &Value) -> io::Result<()> {
-        let timestamp = humantime::format_rfc3339_micros(SystemTime::now()).to_string();
+        let timestamp = format!("{:.6}", Timestamp::now());
         let mut line = serde_json::to_vec(&Line { timestamp, sequence: self.sequence, event, fields })?;
         line.push(b'\n');
         let result = self.file.append(&line);

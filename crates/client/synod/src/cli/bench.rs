@@ -7,6 +7,7 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Args, Subcommand};
 
 use super::NetworkArgs;
+use super::times::duration;
 
 /// The workloads.
 #[derive(Debug, Subcommand)]
@@ -48,8 +49,8 @@ pub struct LoadArgs {
     /// Latency then counts from the scheduled time of a transaction, even if it had to wait.
     #[arg(long)]
     pub rate: Option<f64>,
-    /// The duration in seconds.
-    #[arg(long, default_value_t = 10.0)]
+    /// The duration: a number of seconds, or a time with units such as 1m30s.
+    #[arg(long, default_value_t = 10.0, value_parser = seconds)]
     pub duration: f64,
     /// Stop after this many transactions [default: when the time is up].
     #[arg(long, value_name = "N")]
@@ -104,6 +105,10 @@ pub struct BenchReplayArgs {
 
 fn count(range: RangeInclusive<u64>) -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(range)
+}
+
+fn seconds(text: &str) -> Result<f64, String> {
+    text.parse().or_else(|_| duration(text).map(|duration| duration.as_secs_f64()))
 }
 
 const BENCH_NOTES: &str = "\

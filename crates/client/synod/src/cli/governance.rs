@@ -6,6 +6,7 @@ use clap::{Args, Subcommand, ValueEnum};
 
 use super::NetworkArgs;
 use super::governance_help::{FOUNDING, HSM, IDENTITY_EXAMPLES, PROPOSAL_FILE, RENEW_EXAMPLES, RULE_FILE};
+use super::times::duration;
 
 /// The commands for the constitution.
 #[derive(Debug, Subcommand)]
@@ -148,7 +149,7 @@ pub struct ProposalDefaultsArgs {
 /// The expiry and the note of a proposal.
 #[derive(Debug, Args)]
 pub struct ProposalTerms {
-    /// Close the proposal after this time without a decision: 90s, 30m, 12h, 7d [default: the constitution's expiry].
+    /// Close the proposal after this time without a decision: 90s, 1h30m, 7days [default: the constitution's expiry].
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub expires: Option<std::time::Duration>,
     /// The explanation for the other members [default: the file's note].
@@ -448,16 +449,6 @@ fn event_id(text: &str) -> Result<String, String> {
     }
 }
 
-/// Parses 90s, 30m, 12h, 7d.
-fn duration(text: &str) -> Result<std::time::Duration, String> {
-    let units = [("s", 1), ("m", 60), ("h", 3_600), ("d", 86_400)];
-    let read = units.iter().find_map(|(unit, seconds)| {
-        let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
-        number.checked_mul(*seconds)
-    });
-    read.map(std::time::Duration::from_secs).ok_or_else(|| "expected a number with s, m, h or d, such as 12h".into())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -469,16 +460,6 @@ mod tests {
         }
         for text in ["", "1", "2.14/", "2.14/x", "/1", "2.14\r\nx", "0/1"] {
             assert!(event_id(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_duration_is_a_number_and_a_unit() {
-        for (text, seconds) in [("90s", 90), ("2m", 120), ("12h", 43_200), ("7d", 604_800)] {
-            assert_eq!(duration(text), Ok(std::time::Duration::from_secs(seconds)), "{text}");
-        }
-        for text in ["", "7", "d", "-1s", "1w", "99999999999999999999s", "9999999999999999999d"] {
-            assert!(duration(text).is_err(), "{text}");
         }
     }
 }

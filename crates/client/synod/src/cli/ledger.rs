@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::ReplayArgs;
+use super::times::duration;
 
 /// The commands for ledgers.
 #[derive(Debug, Subcommand)]
@@ -90,7 +91,7 @@ pub struct AuditArgs {
 pub struct BackupArgs {
     /// The directory for the copy, or a URL such as s3://bucket/prefix. Use another one for each node.
     ///
-    /// A bucket takes its endpoint and its credentials from the cloud's usual variables, such as AWS_ACCESS_KEY_ID.
+    /// A bucket takes its endpoint and its credentials from variables such as AWS_ACCESS_KEY_ID.
     pub dir: PathBuf,
     /// The directory of the node [default: the first node in the network file that is on this machine].
     #[arg(long, value_name = "DIR")]
@@ -124,11 +125,11 @@ fn period(text: &str) -> Result<Duration, String> {
     if text.split(|character: char| !character.is_alphabetic()).any(|unit| unit == "m") {
         return Err("the unit m is ambiguous; write days, months or minutes, such as 30days".into());
     }
-    humantime::parse_duration(text).map_err(|error| error.to_string())
+    duration(text)
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
-    let interval = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let interval = duration(text)?;
     if !(Duration::from_secs(1)..=Duration::from_hours(366 * 24)).contains(&interval) {
         return Err("use an interval from one second to one year, such as 1h".into());
     }

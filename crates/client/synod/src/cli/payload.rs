@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use synod_types::Time;
 
 use super::NetworkArgs;
-use super::verify::time;
+use super::times::time;
 
 /// The commands for payloads.
 #[derive(Debug, Subcommand)]

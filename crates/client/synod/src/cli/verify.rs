@@ -1,13 +1,13 @@
 //! The command lines of `synod verify` and `synod measure`.
 
 use std::path::PathBuf;
-use std::time::{Duration, UNIX_EPOCH};
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use synod_attest::Assurance;
 use synod_types::Time;
 
+use super::times::time;
 use super::{NetworkArgs, VerifyProofArgs};
 
 /// What to verify.
@@ -100,15 +100,4 @@ fn assurance() -> impl TypedValueParser<Value = Assurance> {
         let chosen = levels.into_iter().find(|(level, _)| level.name() == name);
         chosen.expect("the parser accepts only these").0
     })
-}
-
-pub(super) fn time(text: &str) -> Result<Time, String> {
-    let since = match text.parse() {
-        Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => humantime::parse_rfc3339_weak(text)
-            .ok()
-            .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
-            .ok_or("use seconds since 1970, or a date such as 2026-12-31T12:00:00Z")?,
-    };
-    Ok(Time(u64::try_from(since.as_micros()).unwrap_or(u64::MAX)))
 }

@@ -58,7 +58,7 @@ impl From<BenchError> for Failure {
             BenchError::Client(error) | BenchError::Evm(synod_bench::RpcError::Client(error)) => error.hint(),
             BenchError::ClientRefused { hint, .. } => hint.as_deref().unwrap_or("choose an actor with --identity"),
             BenchError::UnknownNode(_) => "choose one of the nodes in synod node status",
-            BenchError::InvalidDuration(_) => "--duration must be a number of seconds above zero",
+            BenchError::InvalidDuration(_) => "--duration must be above zero",
             BenchError::InvalidRate(_) => "--rate is a number above zero, in transactions per second",
             BenchError::MessageRefused(_) => "check the network with synod node status",
             BenchError::Evm(_) => "use a network with an Ethereum instance `main`, such as a sandbox",

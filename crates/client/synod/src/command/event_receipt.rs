@@ -1,13 +1,12 @@
 //! `synod receipt event`, and the file that it writes. The JSON API returns the same form.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use alloy_primitives::U64;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use synod_daemon::file::Access;
+use synod_describe::events;
 use synod_evm::EventProof;
 
 use super::json_rpc::{self, RpcError};
@@ -107,31 +106,10 @@ fn has_canonical_digits(event: &EventProof) -> bool {
 
 /// What the receipt of `event` proves, after "proves that". The receipt must be verified.
 pub fn words(event: &EventProof) -> String {
-    let time = date(event.timestamp);
+    let time = events::date(event.timestamp);
     let topics: String = event.topics.iter().map(|topic| format!("\n  topic  {topic}")).collect();
     format!(
         "the contract {} on instance {} emitted this event\n  in     transaction {}, block {}, at {time}{topics}\n  data   {}",
         event.address, event.instance, event.transaction_hash, event.block_number, event.data
     )
-}
-
-/// The time of a block, which the settings of an instance can put beyond the last year of RFC 3339.
-fn date(seconds: u64) -> String {
-    const YEAR_10000_SECONDS: u64 = 253_402_300_800;
-    if seconds >= YEAR_10000_SECONDS {
-        return format!("timestamp {seconds}");
-    }
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_timestamp_can_be_shown() {
-        assert_eq!(date(253_402_300_799), "9999-12-31T23:59:59Z");
-        assert_eq!(date(253_402_300_800), "timestamp 253402300800");
-        assert_eq!(date(u64::MAX), "timestamp 18446744073709551615");
-    }
 }

@@ -5,14 +5,16 @@ mod prune;
 use std::fs::File;
 use std::io::Read as _;
 use std::pin::pin;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::json;
 use synod_client::governance::Governance;
 use synod_client::{Client, ClientError, Erasures, PAYLOAD_SALT_SIZE, PayloadDetails, PayloadRecord, Request};
 use synod_crypto::random_bytes;
+use synod_describe::events;
 use synod_payloads::PAYLOAD_BYTES_MAX;
+use synod_types::Time;
 use tokio::time::timeout;
 
 use crate::cli::{NetworkArgs, PayloadCommand, PayloadDeleteArgs, PayloadGetArgs, PayloadPutArgs};
@@ -174,7 +176,7 @@ impl Shown {
         let PayloadRecord { id, digest, size, deleted_by, .. } = &self.details.record;
         let state = match self.unconfirmed_nodes.as_deref() {
             _ if deleted_by.is_none() => match self.details.expires_at {
-                Some(expires_at) => format!("{size} bytes, expires {}", date(expires_at)),
+                Some(expires_at) => format!("{size} bytes, expires {}", events::date(Time(expires_at).seconds())),
                 None => format!("{size} bytes"),
             },
             None => "deleted, not confirmed".to_owned(),
@@ -187,15 +189,6 @@ impl Shown {
         format!("{id}  {digest}  {state}\n")
     }
 }
-
-/// A time in microseconds since 1970, for people.
-fn date(micros: u64) -> String {
-    let seconds = Duration::from_micros(micros).as_secs().min(DATE_SECONDS_MAX);
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
-}
-
-/// The end of the year 9999, after which dates cannot be formatted. Only a lying node shows a later expiry.
-const DATE_SECONDS_MAX: u64 = 253_402_300_799;
 
 /// How long `synod payload get` waits for a content before it says so.
 const SILENCE_MAX: Duration = Duration::from_secs(3);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use p256::Scalar;
-use p256::elliptic_curve::sec1::ToEncodedPoint;
+use p256::elliptic_curve::sec1::ToSec1Point;
 use rand_chacha::rand_core::CryptoRng;
 use synod_crypto::{remembered, sha256};
 use synod_types::codec::DecodeReason;
@@ -163,7 +163,7 @@ impl Dealing {
 }
 
 fn digest(commitments: &[p256::PublicKey]) -> Digest {
-    let points: Vec<_> = commitments.iter().map(|point| point.to_encoded_point(true)).collect();
+    let points: Vec<_> = commitments.iter().map(|point| point.to_sec1_point(true)).collect();
     sha256(&points.iter().map(|point| point.as_bytes()).collect::<Vec<_>>())
 }
 
@@ -173,7 +173,7 @@ const SECRET: usize = 0;
 impl Encode for Dealing {
     fn encode(&self, out: &mut Encoder) {
         out.count(self.commitments.len());
-        self.commitments.iter().for_each(|point| out.raw(point.to_encoded_point(true).as_bytes()));
+        self.commitments.iter().for_each(|point| out.raw(point.to_sec1_point(true).as_bytes()));
         out.count(self.shares.len());
         for (holder, share) in &self.shares {
             holder.encode(out);

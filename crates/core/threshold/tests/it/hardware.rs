@@ -1,6 +1,6 @@
 use p256::elliptic_curve::PrimeField;
 use p256::elliptic_curve::point::AffineCoordinates;
-use p256::elliptic_curve::sec1::ToEncodedPoint;
+use p256::elliptic_curve::sec1::ToSec1Point;
 use p256::{NonZeroScalar, ProjectivePoint, Scalar};
 use synod_crypto::DecryptionKey;
 use synod_threshold::legacy::Dealing;
@@ -38,7 +38,7 @@ impl KeyAgreement for Device {
 #[test]
 fn a_device_that_only_does_ecdh_opens_its_share() {
     let secret = NonZeroScalar::new(Scalar::from_repr([7; 32].into()).unwrap()).unwrap();
-    let public = (ProjectivePoint::GENERATOR * *secret).to_affine().to_encoded_point(false);
+    let public = (ProjectivePoint::GENERATOR * *secret).to_affine().to_sec1_point(false);
     let public = PublicKey::from_point(public.as_bytes()).unwrap();
     let mut device = Device { secret, public, is_unlocked: false };
 

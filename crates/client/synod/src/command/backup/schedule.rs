@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use jiff::SignedDuration;
 use synod_daemon::ledger_files::Folder;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
@@ -75,7 +76,8 @@ fn run_rounds(
             Err(failure) => {
                 metrics.note_failure();
                 let pause = interval.min(RETRY_DELAY);
-                eprintln!("{failure}the next attempt begins in {}", humantime::format_duration(pause));
+                let shown = SignedDuration::try_from(pause).expect("the pause is at most RETRY_DELAY");
+                eprintln!("{failure}the next attempt begins in {shown:#}");
                 pause
             }
         };

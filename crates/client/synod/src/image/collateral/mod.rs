@@ -4,8 +4,9 @@ mod service;
 #[cfg(test)]
 mod tests;
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use synod_attest::{Claims, CloudReport, CollateralQuery, Evidence, Platform, Roots, TcbStatus};
 use synod_crypto::Certificate;
@@ -95,19 +96,19 @@ fn is_endorsement(content: &[u8]) -> bool {
 
 /// A warning, if `endorsements` are collateral that has expired or soon will.
 pub fn expiry_warning(endorsements: &str, now: SystemTime) -> Option<String> {
-    let expiry = expiry(endorsements).filter(|expiry| *expiry < now + EXPIRY_NOTICE)?;
+    let now = Timestamp::try_from(now).ok()?;
+    let expiry = expiry(endorsements).filter(|expiry| expiry.duration_since(now) < EXPIRY_NOTICE)?;
     let verb = if expiry <= now { "expired" } else { "expires" };
-    let date = humantime::format_rfc3339_seconds(expiry);
-    Some(format!("Intel's collateral in platform.crt {verb} at {date}; renew it with synod image collateral"))
+    Some(format!("Intel's collateral in platform.crt {verb} at {expiry:.0}; renew it with synod image collateral"))
 }
 
 /// When the first of Intel's two statements expires.
-fn expiry(collateral: &str) -> Option<SystemTime> {
+fn expiry(collateral: &str) -> Option<Timestamp> {
     let parse = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
     let collateral = parse(collateral);
-    let of = |name| humantime::parse_rfc3339(parse(collateral[name].as_str()?)["nextUpdate"].as_str()?).ok();
+    let of = |name| parse(collateral[name].as_str()?)["nextUpdate"].as_str()?.parse::<Timestamp>().ok();
     ["tcb_info", "qe_identity"].into_iter().filter_map(of).min()
 }
 
 /// Time enough for a vote, if new collateral has a lower verdict.
-const EXPIRY_NOTICE: Duration = Duration::from_secs(7 * 86_400);
+const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);

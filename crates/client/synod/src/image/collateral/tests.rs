@@ -1,7 +1,7 @@
 //! Against a mock of a caching service.
 
 use std::fs;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use alloy_primitives::hex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
