@@ -209,6 +209,8 @@ features! {
         EvmRevision5,
         /// The leaf of a gateway signs no statement of governance.
         GatewayLeaves,
+        /// Governance accepts AMD's reports of version 6, and records their flag `iommu_write_safe`.
+        AmdReports6,
     }
 }
 

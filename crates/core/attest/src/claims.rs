@@ -73,6 +73,9 @@ impl Claims {
     /// The component that is 1 if the code ID is [that of an image with its own ACPI tables](CodeId::with_own_tables).
     pub const OWN_ACPI_TABLES: &str = "own_acpi_tables";
 
+    /// The component that is 1 if an AMD processor reports its fix for CVE-2023-20585 (`IOMMU_WRITE_SAFE`), and otherwise absent.
+    pub const IOMMU_WRITE_SAFE: &str = "iommu_write_safe";
+
     /// Claims about code on a platform, with nothing else. Debugging and migration are off.
     pub fn new(platform: Platform, code: CodeId) -> Self {
         Self {
@@ -199,9 +202,11 @@ pub struct AmdClaims {
     pub mitigations: u64,
     /// Whether AMD's current signing key (ASK) certified the chip. AMD may have revoked any other.
     pub current_ask: bool,
+    /// The version of the report's format. The node list does not record it, so it is 0 in claims from there.
+    pub report_version: u32,
 }
 
-encode_fields! { AmdClaims { alias_check, mitigations, current_ask } }
+encode_fields! { AmdClaims { alias_check, mitigations, current_ask, report_version } }
 
 /// One build of a node on one platform: SHA-384 of a label, the platform and the measurements that identify code.
 ///

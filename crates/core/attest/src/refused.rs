@@ -98,10 +98,28 @@ pub enum EvidenceRefused {
     #[error("the host uses simultaneous multithreading (SMT), which the guest's policy forbids")]
     SharedCore,
     /// The version of the report's format is unknown.
-    #[error("the report has version {found}; versions 2 to 5 are supported")]
+    #[error("the report has version {found}; versions 2 to 6 are supported")]
     Version {
         /// The version.
         found: u32,
+    },
+    /// The network's protocol does not have this version of the report's format yet.
+    #[error("a report of version {found} needs protocol {needed}; the members must raise it with set_protocol")]
+    VersionNeedsProtocol {
+        /// The version.
+        found: u32,
+        /// The first protocol with it.
+        needed: u32,
+    },
+    /// The report names a processor whose versions Synod cannot read, such as Venice.
+    #[error(
+        "the processor has CPUID family {family:#x} and model {model:#x}; only Milan, Genoa and Turin are supported"
+    )]
+    UnknownProcessor {
+        /// CPUID's family.
+        family: u8,
+        /// CPUID's model.
+        model: u8,
     },
     /// The verifier of DCAP quotes refused the quote or its collateral.
     #[error("the quote is not valid: {why}")]

@@ -21,6 +21,7 @@ use crate::entries::{
     CertificateDer, ChipList, CodeEntry, CodeVerdict, FirmwareEntry, NodeClaims, NodeEntry, ReleaseRule, Role,
     TcbComponent, TeeRule,
 };
+use crate::legacy::amd_reports;
 use crate::protocol::{Feature, LATEST};
 use crate::tables::{NODES, Read, Tables};
 
@@ -192,7 +193,7 @@ pub(crate) fn verify(
 ) -> Result<(Claims, NodeClaims), EvidenceRefused> {
     let evidence = admission.verify(Admission::after_encryption_key(evidence, protocol), key)?;
     let binding = Binding::admission(sha256(&[key]));
-    let claims = evidence.verify(now, &binding.report_data(), roots)?;
+    let claims = amd_reports::under(protocol, evidence.verify(now, &binding.report_data(), roots)?)?;
     let claims = if !Feature::MachineClaims.is_in(protocol) { claims.before_protocol_6() } else { claims };
     if let Some(exposure) = claims.exposures().into_iter().next() {
         return Err(EvidenceRefused::Exposed(exposure));

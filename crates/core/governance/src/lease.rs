@@ -19,6 +19,7 @@ use crate::entries::{Challenge, Join, JoinStage, Lease, NodeEntry};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::format::macros::record;
+use crate::legacy::amd_reports;
 use crate::limits::EVIDENCE_BYTES_MAX;
 use crate::protocol::Feature;
 use crate::refused::Refused;
@@ -178,6 +179,8 @@ fn appraise(
     let operators = work.tables().operators_for(entry.owner, &renewal.evidence)?;
     let roots = Roots { vendors: work.env.vendors, ..entry.roots(operators) };
     let claims = evidence.and_then(|evidence| evidence.verify(work.env.time, &binding.report_data(), &roots));
+    let protocol = work.tables().protocol()?;
+    let claims = claims.and_then(|claims| amd_reports::under(protocol, claims));
     let claims = claims.map_err(|why| refused(why.to_string()))?;
     if claims.tee() != admitted.tee() {
         return Err(refused(format!("members admitted the node on {}", admitted.tee())));

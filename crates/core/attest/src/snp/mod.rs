@@ -49,7 +49,8 @@ pub(crate) fn verify(
         return Err(malformed);
     }
     let report = Report::read(bytes).map_err(|_| malformed.clone())?;
-    if !(2..=5).contains(&report.version) {
+    // The new fields of version 6 lie in bytes that were reserved, and only Venice fills them.
+    if !(2..=6).contains(&report.version) {
         return Err(EvidenceRefused::Version { found: report.version });
     }
     // ECDSA on P-384 with SHA-384 (table 138), the only algorithm.
@@ -57,6 +58,11 @@ pub(crate) fn verify(
         return Err(malformed);
     }
     check_signing_key(report.key_info)?;
+    // Otherwise, the refusal would blame the unknown root of such a processor.
+    if report.version >= 3 && family(report.cpuid).is_none() {
+        let [family, model] = report.cpuid;
+        return Err(EvidenceRefused::UnknownProcessor { family, model });
+    }
     let vcek = Vcek::verify(now, endorsements, roots)?;
     Algorithm::Es384
         .verify(&vcek.spki, &bytes[..SIGNED_SIZE], &report.signature)
@@ -75,7 +81,9 @@ fn check_signing_key(key_info: u32) -> Result<(), EvidenceRefused> {
         (0, 0) => Ok(()),
         (1, _) => Err(EvidenceRefused::SigningKey { found: "no key, because the host masks it" }),
         (_, 1) => Err(EvidenceRefused::SigningKey { found: "the cloud provider's key (VLEK)" }),
-        _ => Err(EvidenceRefused::SigningKey { found: "no key" }),
+        (_, 2) => Err(EvidenceRefused::SigningKey { found: "the chip-secret VCEK" }),
+        (_, 7) => Err(EvidenceRefused::SigningKey { found: "no key" }),
+        _ => Err(EvidenceRefused::SigningKey { found: "an unknown kind of key" }),
     }
 }
 
@@ -148,11 +156,17 @@ fn claims(report: &Report, vcek: &Vcek) -> Claims {
         u32::from(versions.into_iter().min().unwrap_or(0))
     };
     let components = components(vcek.family).iter();
+    let mut tcb: BTreeMap<_, _> =
+        components.map(|component| (component.name.to_owned(), lowest(component.byte))).collect();
+    if report.platform_info >> 6 & 1 == 1 {
+        tcb.insert(Claims::IOMMU_WRITE_SAFE.to_owned(), 1);
+    }
     let amd = AmdClaims {
         alias_check: report.platform_info >> 5 & 1 == 1,
         // A mitigation that came after the launch may have come too late.
         mitigations: if report.version >= 5 { report.mitigations[0] & report.mitigations[1] } else { 0 },
         current_ask: vcek.has_current_ask,
+        report_version: report.version,
     };
     Claims {
         platform: Platform::SevSnp,
@@ -165,7 +179,7 @@ fn claims(report: &Report, vcek: &Vcek) -> Claims {
         migratable: report.policy >> 18 & 1 == 1,
         privilege_level: report.privilege_level,
         family: vcek.family.to_owned(),
-        tcb: components.map(|component| (component.name.to_owned(), lowest(component.byte))).collect(),
+        tcb,
         tcb_status: None,
         advisories: Vec::new(),
         chip: vcek.hardware_id.clone(),

@@ -79,18 +79,20 @@ fn every_changed_byte_is_refused() {
             Evidence { platform: Platform::SevSnp, report: changed, endorsements: endorsements.clone(), release: None };
         let refused = evidence.verify(NOW, &NINES, &roots).unwrap_err();
         let is_expected = match at {
-            // The version, the algorithm and the signing key are read before the signature is verified.
+            // The version, the algorithm, the signing key and the processor are read before the signature is verified.
             0 => matches!(refused, EvidenceRefused::Version { .. }),
             1..4 => matches!(refused, EvidenceRefused::OtherPlatform { .. }),
             0x34..0x38 => refused == EvidenceRefused::Malformed { what: "SEV-SNP report" },
             0x48 => matches!(refused, EvidenceRefused::SigningKey { .. }),
+            0x188 => refused == EvidenceRefused::UnknownProcessor { family: 0x09, model: 1 },
             _ => matches!(
                 refused,
                 EvidenceRefused::Signature { what: "report" } | EvidenceRefused::Malformed { what: "SEV-SNP report" }
             ),
         };
         assert!(is_expected, "byte {at:#x}: {refused}");
-        assert!(at >= 0x2a0 || at <= 0x48 || refused == EvidenceRefused::Signature { what: "report" }, "{at:#x}");
+        let is_read_later = (0x49..0x2a0).contains(&at) && at != 0x188;
+        assert!(!is_read_later || refused == EvidenceRefused::Signature { what: "report" }, "{at:#x}");
     }
 }
 
@@ -104,6 +106,8 @@ fn reports_of_every_family_are_accepted() {
         // Reports of version 2 do not name the processor.
         let old = chip.report(|report| report[0] = 2);
         assert!(old.verify(NOW, &NINES, &chip.roots()).is_ok());
+        let new = chip.report(|report| report[0] = 6).verify(NOW, &NINES, &chip.roots()).unwrap();
+        assert_eq!((new.code, new.tcb), (claims.code, claims.tcb));
     }
 }
 
@@ -112,14 +116,16 @@ fn reports_of_every_family_are_accepted() {
 fn contradictory_reports_are_refused() {
     let chip = Chip::new("Milan");
     let differs = |what| EvidenceRefused::CertificateDiffers { what };
-    let rows: [(&str, usize, u8, EvidenceRefused); 10] = [
+    let rows: [(&str, usize, u8, EvidenceRefused); 12] = [
         ("bootloader", 0x180, 3, differs("bootloader")),
         ("microcode", 0x187, 220, differs("microcode")),
         ("chip", 0x1a0, 8, differs("chip")),
         ("processor", 0x189, 0x11, differs("product")),
-        ("version", 0, 6, EvidenceRefused::Version { found: 6 }),
+        ("later processor", 0x189, 0x50, EvidenceRefused::UnknownProcessor { family: 0x19, model: 0x50 }),
+        ("version", 0, 7, EvidenceRefused::Version { found: 7 }),
         ("masked key", 0x48, 2, EvidenceRefused::SigningKey { found: "no key, because the host masks it" }),
         ("provider's key", 0x48, 4, EvidenceRefused::SigningKey { found: "the cloud provider's key (VLEK)" }),
+        ("key 2", 0x48, 8, EvidenceRefused::SigningKey { found: "the chip-secret VCEK" }),
         ("no key", 0x48, 28, EvidenceRefused::SigningKey { found: "no key" }),
         ("algorithm", 0x34, 2, EvidenceRefused::Malformed { what: "SEV-SNP report" }),
         ("report data", 0x50, 8, EvidenceRefused::ReportDataDiffers),

@@ -1,10 +1,12 @@
 //! The rules for platforms, firmware and share keys that the protocol `PROTOCOL_3` adds.
 
+use std::time::Duration;
+
 use synod_attest::{AmdClaims, Assurance, Binding, Claims, CodeId, Evidence, FirmwareId, ReportData};
 use synod_governance::bounded::{Blob, List};
 use synod_governance::document::{Document, diff, to_toml};
 use synod_governance::entries::{FirmwareEntry, NodeClaims, Platform, Proposers, TcbComponent, Tee, TeeRule};
-use synod_governance::protocol::{PROTOCOL_2, PROTOCOL_3, PROTOCOL_6};
+use synod_governance::protocol::{PROTOCOL_2, PROTOCOL_3, PROTOCOL_6, PROTOCOL_7, PROTOCOL_8};
 use synod_governance::*;
 use synod_kv::State;
 use synod_pki::TpmMachine;
@@ -492,6 +494,72 @@ fn only_an_image_with_its_own_tables_earns_hardware_on_sev_snp() {
     accept(&mut world, &alpha, vec![approve_id(own.code), node(CodeId::OWN_TABLES_HOST_DATA)]);
     assert!(!shown(&world).warnings().contains(&Warning::HostTables));
     assert_eq!(shown(&world).assurance(&own), Assurance::Hardware);
+}
+
+/// A report with this version and these flags in `PLATFORM_INFO`.
+fn amd_report(chip: &Chip, version: u8, flags: u8, data: &ReportData) -> Evidence {
+    chip.report(|report| {
+        report[0] = version;
+        report[0x40] = flags;
+        report[0x50..0x90].copy_from_slice(data);
+    })
+}
+
+#[test]
+fn version_6_and_the_flag_of_the_iommu_need_protocol_8() {
+    const SAFE: u8 = 1 << 6;
+    let chip = Chip::new("Milan");
+    let flag = &[Claims::IOMMU_WRITE_SAFE][..];
+    for (protocol, version, flags, required, refusal) in [
+        (PROTOCOL_7, 5, SAFE, &[][..], None),
+        (PROTOCOL_7, 6, 0, &[], Some("EvidenceRefused")),
+        (PROTOCOL_7, 5, SAFE, flag, Some("NodeViolatesRules")),
+        (PROTOCOL_8, 6, 0, &[], None),
+        (PROTOCOL_8, 6, 0, flag, Some("NodeViolatesRules")),
+        (PROTOCOL_8, 5, SAFE, flag, None),
+    ] {
+        let (mut world, alpha) = ruled(protocol);
+        world.vendors = chip.roots().vendors;
+        accept(&mut world, &alpha, vec![approve_id(CodeId::new(Platform::SevSnp, &[&[8; 48]]))]);
+        accept(&mut world, &alpha, vec![allow(Tee::SevSnp, required)]);
+        let node = vec![Action::AddNode(attested("new", &alpha, |data| amd_report(&chip, version, flags, data)))];
+        match refusal {
+            Some(code) => assert_eq!(refusals(world.propose(&alpha, node)), [code]),
+            None => accept(&mut world, &alpha, node),
+        }
+    }
+}
+
+/// The firmware of a running node is updated before its lease ends.
+#[test]
+fn version_6_renews_a_lease_only_under_protocol_8() {
+    let chip = Chip::new("Milan");
+    let slot = NodeId(2);
+    let launch = Digest([1; 32]);
+    let claims = amd_report(&chip, 5, 0, &[0; 64]).verify(START, &[0; 64], &chip.roots()).unwrap();
+    for protocol in [PROTOCOL_7, PROTOCOL_8] {
+        let alpha = Org::new("Alpha");
+        let mut constitution =
+            Constitution { protocol: Some(protocol), lease_seconds: Some(3_600), ..constitution(&[&alpha]) };
+        set_rules(&mut constitution);
+        let mut world = World::of(&constitution);
+        world.vendors = chip.roots().vendors;
+        let added = Action::AddNode(attested("new", &alpha, |data| amd_report(&chip, 5, 0, data)));
+        accept(&mut world, &alpha, vec![approve_id(claims.code), allow(Tee::SevSnp, &[]), added]);
+        // The first step begins the lease, and the second challenges the node.
+        for _ in 0..2 {
+            world.time = world.time.after(Duration::from_hours(1));
+            world.request(&alpha, &Request::AdvanceLease(slot)).unwrap();
+        }
+        let lease = world.tables().lease(slot, &world.tables().node(slot).unwrap().unwrap()).unwrap().unwrap();
+        let binding = lease.challenge.unwrap().binding(NETWORK, lease.key, launch);
+        let evidence = amd_report(&chip, 6, 0, &binding.report_data()).to_bytes();
+        let renewal = Request::RenewLease(Renewal::new(slot, launch, &binding, &evidence, &node_key("new")).unwrap());
+        match world.request(&alpha, &renewal) {
+            Ok(_) => assert_eq!(protocol, PROTOCOL_8),
+            Err(refused) => assert!(protocol == PROTOCOL_7 && refused.to_string().contains("protocol 8"), "{refused}"),
+        }
+    }
 }
 
 #[test]

@@ -167,6 +167,7 @@ const fn hint(refused: &EvidenceRefused) -> &'static str {
             "check the VM's clock, and renew platform.crt: see Endorsements in the manual"
         }
         OtherMachine { .. } | SigningKey { .. } | SharedCore => "create the VM with the options in its cloud's guide",
+        UnknownProcessor { .. } => "choose a machine with a processor of the families Genoa or Turin",
         _ => "fetch the report again; if it stays so, attach the file from --save to a bug report",
     }
 }
