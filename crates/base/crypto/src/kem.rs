@@ -245,7 +245,7 @@ mod tests {
         std::array::from_fn(|at| u8::from_str_radix(&digits[2 * at..][..2], 16).unwrap())
     }
 
-    /// The vector of draft-ietf-hpke-pq for the KEM 0x0051: `skRm`, `ikmE` and `shared_secret`, and SHA-256 of `pkRm` and `enc`.
+    /// The vector of draft-ietf-hpke-pq-04 for the KEM 0x0051: `skRm`, `ikmE` and `shared_secret`, and SHA-256 of `pkRm` and `enc`.
     #[test]
     fn the_kem_matches_the_published_vector() {
         let key = DecryptionKey::from_seed(&hex("dbdae0423ba0e5db3d6322601b8dc302d3051d4677142079c7bdf441f4c448dd"));

@@ -246,7 +246,7 @@ mod tests {
 
     fn read(text: &str, pinned: &ServiceKey) -> Result<(VerifyingKey, bool), &'static str> {
         let read = ServiceCertificates::read(text.as_bytes(), pinned.verifying_key(), NOW)?;
-        assert_eq!(read.to_pem(), text);
+        assert!(read.to_pem().starts_with(text));
         Ok((read.certificate.verifying_key().unwrap(), read.is_new))
     }
 
@@ -411,7 +411,30 @@ mod tests {
         let told = format!("{}{}{honest}", keys.trim_end(), hidden.trim_start_matches('-'));
         assert!(told.contains(&hidden), "the hidden block shares its dashes with the one before");
         let certificates = ServiceCertificates::read(told.as_bytes(), key(1).verifying_key(), NOW).unwrap();
-        assert_eq!(certificates.to_pem(), format!("{keys}{honest}"));
+        let plain = ServiceCertificates::read(keys.as_bytes(), key(1).verifying_key(), NOW).unwrap();
+        assert_eq!(certificates.to_pem(), format!("{}{honest}", plain.to_pem()));
+    }
+
+    #[test]
+    fn earlier_keys_are_handed_on_but_never_as_certificates() {
+        let told = text(&key(3), &[key(2), key(1)]);
+        let foreign = key(9).verifying_key().to_spki_pem();
+        let read =
+            ServiceCertificates::read(format!("{foreign}{told}").as_bytes(), key(1).verifying_key(), NOW).unwrap();
+
+        let mut expected = told;
+        for (seed, period) in [(3, "after 2.20"), (2, "after 2.10 until 2.20"), (1, "until 2.10")] {
+            let key = key(seed).verifying_key().clone();
+            expected +=
+                &format!("Key {} signs the transactions {period}\n{}", key.digest().to_hex(), key.to_spki_pem());
+        }
+        assert_eq!(read.to_pem(), expected);
+
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, read.to_pem()).unwrap();
+        for trusted in synod_files::certificates(file.path()).unwrap() {
+            assert_eq!(trusted.verifying_key().as_ref(), Ok(key(3).verifying_key()));
+        }
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub struct ServiceCertificates {
 
 impl ServiceCertificates {
     /// All certificates and the key history in PEM. Clients pin the first certificate of such a file, and use the rest
-    /// to verify receipts of earlier keys.
+    /// to verify receipts of earlier keys. For other verifiers, it also has each key as a block `PUBLIC KEY`.
     pub fn to_pem(&self) -> &str {
         &self.text
     }
@@ -98,9 +98,26 @@ impl ServiceCertificates {
         let mut keys_text: String =
             std::iter::once(&certificate).chain(&endorsements).map(|one| one.to_pem()).collect();
         keys_text.push_str(&block(ServiceHistory::PEM_LABEL));
+        keys_text.push_str(&public_keys(&history));
         let checked_text = format!("{keys_text}{}", block(SignerHistory::PEM_LABEL));
         Ok(Self { certificate, endorsements, history, is_new, signers, keys_text, text: checked_text })
     }
+}
+
+/// Each key in the standard form (RFC 7468, section 13), below a line with its key ID and its period.
+///
+/// A former operator may know an earlier key, so no tool may trust one for TLS. Tools trust each certificate of a file, so these are bare
+/// keys. Those that pin a bare key take the first one, so the current key leads.
+fn public_keys(history: &ServiceHistory) -> String {
+    let mut blocks = Vec::new();
+    for (term, until) in history.terms() {
+        let after = term.after.map(|txid| format!(" after {txid}")).unwrap_or_default();
+        let until = until.map(|txid| format!(" until {txid}")).unwrap_or_default();
+        let key_id = term.key.digest().to_hex();
+        blocks.push(format!("Key {key_id} signs the transactions{after}{until}\n{}", term.key.to_spki_pem()));
+    }
+    blocks.reverse();
+    blocks.concat()
 }
 
 /// The signed fields of a certificate, without its serial number (RFC 5280, section 4.1). Each node issues its own copy of the

@@ -12,7 +12,7 @@
 //! ```
 //! Evidence is `ce:<view.seqno>:<HMAC under a session key>`. It leaves the enclave only in receipts after the commit,
 //! so no receipt can exist earlier, and small write sets cannot be guessed from their leaves. Leaf, tree and receipt
-//! follow CCF's profile of RFC 9942, so existing verifiers accept them. The chained root is an extension: it appears as
+//! have the form of CCF's profile of RFC 9942, so CCF's own verifier accepts them. The chained root is an extension: it appears as
 //! the last step of a receipt's path.
 //!
 //! From protocol 7 on, the digest of an application's write set depends on the block's secret seed. So not even the holder of the

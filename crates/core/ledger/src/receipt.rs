@@ -11,6 +11,9 @@
 //! transaction's id, so the signature of the root covers the id.
 //!
 //! The profile is draft-ietf-scitt-receipts-ccf-profile. Only the canonical encoding is accepted.
+//!
+//! These are no receipts of SCITT (RFC 9943): the header names no issuer and no subject, and the claims digest is not that of a signed
+//! statement.
 
 use coset::cbor::Value;
 use coset::{
@@ -182,7 +185,7 @@ fn digest(value: &Value) -> Option<Digest> {
     value.as_bytes()?[..].try_into().ok().map(Digest)
 }
 
-/// Header label of the verifiable data structure, and CCF's number in its registry (RFC 9942).
+/// Header label of the verifiable data structure (RFC 9942), and the number that CCF's profile has requested.
 const DATA_STRUCTURE: i64 = 395;
 const DATA_STRUCTURE_CCF: i64 = 2;
 /// Header label of the proofs, and the label of inclusion proofs among them (RFC 9942).

@@ -52,9 +52,9 @@ pub enum NodeCommand {
     ///
     /// The service's key changes when an operator leaves, and when members vote for rotate_service_identity. Receipts of
     /// later transactions need the new certificate. The command prints the certificate that most nodes of the network
-    /// file confirm, in PEM, followed by its endorsements and the history of keys. Every option and file that expects
-    /// the service's certificate accepts this output. Like other commands, it also stores a new key in the file that
-    /// the network file names. With
+    /// file confirm, in PEM, followed by its endorsements, the history of keys, and each key as a block PUBLIC KEY for
+    /// other verifiers of receipts. Every option and file that expects the service's certificate accepts this output.
+    /// Like other commands, it also stores a new key in the file that the network file names. With
     /// --json: {"service_digest", "pinned_digest", "rotated": true if the two differ, "certificate": PEM,
     /// "endorsements": [PEM], "keys": [{"digest", "after", "until": transactions}], "nodes": [{"id", "service_digest",
     /// "at": transaction}]}.

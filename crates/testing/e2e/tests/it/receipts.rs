@@ -7,6 +7,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 use synod_e2e::{Finished, Sandbox, run};
 
+use crate::rotation::rotate;
+
 #[test]
 fn receipts_verify_offline_with_synod_and_ccf() {
     let sandbox = Sandbox::start();
@@ -22,6 +24,13 @@ fn receipts_verify_offline_with_synod_and_ccf() {
     let shown =
         sandbox.synod(&["identity", "show", identity.to_str().expect("a plain path"), "--json"]).succeeded().json();
     let author = shown["certificates"][0]["id"].as_str();
+
+    // One file verifies the receipts of both keys.
+    rotate(&sandbox);
+    sandbox.synod(&["node", "service", "--out", &service]).succeeded();
+    let later = sandbox.dir.join("later.cose").display().to_string();
+    sandbox.synod(&["receipt", "get", &sandbox.put(7, "later"), "--out", &later]).succeeded();
+    independent(&later, &service, author, "later").succeeded();
 
     let stopped = sandbox.stop();
     let verify = |file: &str| run(["receipt", "verify", file, "--service", &service]);
