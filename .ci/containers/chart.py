@@ -16,6 +16,7 @@ from pods import CHART, OLD_IMAGE, Pod, render
 
 TOKEN = "0123456789abcdef"
 PEERS = {"peers": [{"ipBlock": {"cidr": "127.0.0.1/32"}}]}
+EVERYTHING = Path(__file__).with_name("everything.yaml")
 
 
 class Organisation:
@@ -60,7 +61,7 @@ class Organisation:
 
 
 def lints_and_refuses_unsafe_values() -> None:
-    output("helm", "lint", "--strict", CHART, "--values", Path(__file__).with_name("everything.yaml"))
+    output("helm", "lint", "--strict", CHART, "--values", EVERYTHING)
     refused: list[tuple[dict[str, object], str]] = [
         ({"image": ""}, "/image"),
         ({"image": "localhost/synod:0.4.0"}, "/image"),
@@ -73,6 +74,8 @@ def lints_and_refuses_unsafe_values() -> None:
         ({"gateway": {"enabled": True, "networkSecret": "network"}}, "gateway.tokenSecret or gateway.users"),
         ({"gateway": {"enabled": True, "networkSecret": "network", "tokenSecret": "token"}}, "gateway.behindProxy"),
         ({"node": {}}, "node.allowFrom.peers"),
+        ({"node": {"serviceAccount": {"name": "default"}}}, "/node/serviceAccount/name"),
+        ({"node": {"allowFrom": PEERS, "serviceAccount": {"annotations": {"a": "b"}}}}, "node.serviceAccount.name"),
         ({"backup": {}}, "backup.url or backup.existingClaim"),
         ({"backup": {"enabled": True, "url": "s3://key:secret@bank/north"}}, "/backup/url"),
         ({"monitoring": {"enabled": True}}, "/monitoring/secret"),
@@ -82,6 +85,28 @@ def lints_and_refuses_unsafe_values() -> None:
         error = refusal("helm", "template", CHART, "--values=-", stdin=json.dumps(required | values))
         assert reason in error, error
     print("the chart passes helm lint, and refuses unsafe values")
+
+
+def only_the_nodes_pod_has_the_cloud_identity() -> None:
+    values = json.loads(output("yq", "--output-format=json", EVERYTHING))
+    wanted = values["node"]
+    release = render("north", values)
+    account = release.get("ServiceAccount")["metadata"]
+    assert account["annotations"] == wanted["serviceAccount"]["annotations"]
+    workload = release.get("StatefulSet")["spec"]
+    pod = workload["template"]
+    assert pod["spec"]["serviceAccountName"] == account["name"] == wanted["serviceAccount"]["name"]
+    assert pod["metadata"]["labels"] == workload["selector"]["matchLabels"] | wanted["podLabels"]
+    [variable] = wanted["extraEnv"]
+    assert [it["name"] for it in pod["spec"]["containers"] if variable in it["env"]] == ["node"]
+    gateway = json.dumps(release.get("Deployment"))
+    assert not any(part in gateway for part in ["serviceAccountName", *wanted["podLabels"], variable["name"]]), gateway
+
+    for settings, name in [({"name": "own", "create": False}, "own"), (None, None)]:
+        release = render("north", values | {"node": wanted | {"serviceAccount": settings}})
+        assert release.get("StatefulSet")["spec"]["template"]["spec"].get("serviceAccountName") == name
+        assert all(it["kind"] != "ServiceAccount" for it in release.objects)
+    print("the node's pod gets a service account, labels and variables, and the gateway gets none of them")
 
 
 def found(organisations: list[Organisation]) -> list[Pod]:
@@ -161,6 +186,7 @@ def back_up(organisation: Organisation, node: Pod) -> None:
 def main(program: str) -> None:
     assert output("yq", ".appVersion", CHART / "Chart.yaml").split() == output(program, "--version").split()[1:2]
     lints_and_refuses_unsafe_values()
+    only_the_nodes_pod_has_the_cloud_identity()
     with temporary_host() as host:
         organisations = [Organisation(host, {OLD_IMAGE: program}, name) for name in ["north", "south", "east"]]
         nodes = found(organisations)

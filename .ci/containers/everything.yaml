@@ -15,6 +15,11 @@ node:
   allowFrom:
     clients: [{ipBlock: {cidr: 192.0.2.0/24}}]
     peers: [{ipBlock: {cidr: 192.0.2.8/29}}]
+  serviceAccount:
+    name: north-node
+    annotations: {azure.workload.identity/client-id: north}
+  podLabels: {azure.workload.identity/use: "true"}
+  extraEnv: [{name: HTTPS_PROXY, value: "http://proxy.example.org:3128"}]
   podAnnotations: {example.org/team: ledger}
   nodeSelector: {kubernetes.io/arch: amd64}
   tolerations: [{key: ledger, operator: Exists}]

@@ -56,6 +56,18 @@ node:
   # The state is in memory, and a node refuses writes when it comes near a limit.
   resources:
     requests: {cpu: "1", memory: 2Gi}
+  # The pod's cloud identity, for the archive and the backup. The gateway keeps the namespace's default account.
+  serviceAccount:
+    # Empty for that default account.
+    name: ""
+    # False if the account exists already.
+    create: true
+    # For an account that the chart creates, such as eks.amazonaws.com/role-arn.
+    annotations: {}
+  # Such as azure.workload.identity/use.
+  podLabels: {}
+  # For the node's container. The backup has variables of its own.
+  extraEnv: []
   podAnnotations: {}
   priorityClassName: ""
   nodeSelector: {}

@@ -12,6 +12,22 @@
 {{- if not $node.allowFrom.peers }}
 {{- fail "every address could reach the node's peer port\nhint: list the other nodes in node.allowFrom.peers, such as [{ipBlock: {cidr: 192.0.2.8/32}}]; a node without peers can list 127.0.0.1/32" }}
 {{- end }}
+{{- $account := $node.serviceAccount | default dict }}
+{{- if and $account.name (dig "create" true $account) }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ quote $account.name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "synod.labels" $this | nindent 4 }}
+  {{- with $account.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+---
+{{- else if $account.annotations }}
+{{- fail "the chart creates no service account, so its annotations would have no effect\nhint: set node.serviceAccount.name and node.serviceAccount.create, or annotate your own account" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -30,12 +46,16 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "synod.selector" $this | nindent 8 }}
+        {{- /* The selector wins, because the Service and the NetworkPolicy find the pod by it. */}}
+        {{- merge (include "synod.selector" $this | fromYaml) ($node.podLabels | default dict) | toYaml | nindent 8 }}
       {{- with $node.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
     spec:
       {{- include "synod.pod" (list . $node) | nindent 6 }}
+      {{- with $account.name }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- if $node.maintenance }}
       # As the first process of a container, sleep ignores SIGTERM.
       terminationGracePeriodSeconds: 1
@@ -72,6 +92,9 @@ spec:
             {{- end }}
             # For commands in `kubectl exec`.
             - {name: SYNOD_NODES, value: /data/network.json}
+            {{- range $node.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - {name: client, containerPort: {{ $node.clientPort }}}
             - {name: peer, containerPort: {{ $node.peerPort }}}
