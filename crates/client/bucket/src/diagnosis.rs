@@ -15,9 +15,13 @@ pub(crate) enum Fault {
     Settings(object_store::Error),
     /// No variable names credentials, and one forbids the machine's identity.
     NoCredentials,
+    /// This variable selects credentials in Amazon's files, which `object_store` does not read.
+    Profile(&'static str),
     /// The request for credentials has failed, for this cause.
     Credentials(Box<Self>),
     Request(object_store::Error),
+    /// The server has denied a read, and a listing shows that the object does not exist.
+    Missing,
     TimedOut,
     Panic,
 }
@@ -41,17 +45,21 @@ pub(crate) fn diagnose(fault: &Fault, url: &BucketUrl) -> (ErrorKind, String) {
         Fault::NoCredentials => {
             (ErrorKind::PermissionDenied, format!("there are no credentials for {}; {credentials_hint}", url.bucket))
         }
+        Fault::Profile(variable) => {
+            let cause = format!("{variable} is set, but Synod does not read Amazon's profiles");
+            (ErrorKind::PermissionDenied, format!("{cause}; {credentials_hint}, or unset it to use this machine's identity"))
+        }
         Fault::Credentials(cause) => {
-            let cause = match cause.refusal() {
-                Some(refusal) => refusal.to_string(),
-                None => diagnose(cause, url).1,
-            };
+            let (kind, text) = diagnose(cause, url);
+            let is_temporary = matches!(kind, ErrorKind::WouldBlock | ErrorKind::NotConnected | ErrorKind::TimedOut);
+            let kind = if is_temporary { kind } else { ErrorKind::PermissionDenied };
+            let cause = cause.refusal().map_or(text, Refusal::to_string);
             let remedy = format!("{credentials_hint}, or give this machine an identity with access");
-            (ErrorKind::PermissionDenied, format!("cannot get credentials for {}: {cause}; {remedy}", url.bucket))
+            (kind, format!("cannot get credentials for {}: {cause}; {remedy}", url.bucket))
         }
         Fault::Request(error) => match (find(error), find(error)) {
             (Some(refusal), _) => diagnose_refusal(refusal, url),
-            (None, Some(unanswered)) => (ErrorKind::Other, diagnose_silence(unanswered, url.provider)),
+            (None, Some(unanswered)) => (ErrorKind::NotConnected, diagnose_silence(unanswered, url.provider)),
             (None, None) => (
                 ErrorKind::Other,
                 format!(
@@ -60,6 +68,7 @@ pub(crate) fn diagnose(fault: &Fault, url: &BucketUrl) -> (ErrorKind, String) {
                 ),
             ),
         },
+        Fault::Missing => (ErrorKind::NotFound, format!("{url} has no such object")),
         Fault::TimedOut => (ErrorKind::TimedOut, "the server did not answer in time".to_owned()),
         Fault::Panic => {
             let remedy = "look for unusual characters in the credentials and the endpoint";
@@ -71,7 +80,7 @@ pub(crate) fn diagnose(fault: &Fault, url: &BucketUrl) -> (ErrorKind, String) {
 fn diagnose_refusal(refusal: &Refusal, url: &BucketUrl) -> (ErrorKind, String) {
     let bucket = &url.bucket;
     if refusal.is_missing_object() {
-        return (ErrorKind::NotFound, format!("{url} has no such object"));
+        return diagnose(&Fault::Missing, url);
     }
     let is_misdirected = refusal.status.is_redirection() || refusal.code == "AuthorizationHeaderMalformed";
     if is_misdirected && let Some(region) = &refusal.region {
@@ -91,8 +100,23 @@ fn diagnose_refusal(refusal: &Refusal, url: &BucketUrl) -> (ErrorKind, String) {
         ("QuotaExceeded" | "XMinioAdminBucketQuotaExceeded", _) | (_, 507) => {
             (ErrorKind::StorageFull, "is full", "raise its quota")
         }
+        ("InvalidObjectState" | "BlobArchived", _) => (
+            ErrorKind::Other,
+            "has moved the object to a cold storage class",
+            "restore the object, and exempt this prefix from that lifecycle rule",
+        ),
+        ("RetentionPolicyNotMet" | "BlobImmutableDueToPolicy" | "BlobImmutableDueToLegalHold", _) => (
+            denied,
+            "forbids changes of the object",
+            "Synod must replace and delete objects, so protect their earlier versions instead",
+        ),
+        ("InvalidArgument" | "NotImplemented", _) if url.provider == Provider::S3 => (
+            ErrorKind::Other,
+            "does not support the request",
+            "if its server refuses checksums, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required",
+        ),
+        _ if refusal.is_temporary() => (ErrorKind::WouldBlock, "is overloaded or not available", "try again later"),
         (_, 401 | 403) => (denied, "denies the access", "allow these credentials to read, write, list and delete"),
-        (_, 429 | 500..) => (ErrorKind::Other, "is not available", "try again later"),
         _ => (ErrorKind::Other, "refuses the request", "check the endpoint and the region"),
     };
     (kind, format!("{bucket} {finding}: {refusal}; {remedy}"))

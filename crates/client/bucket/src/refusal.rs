@@ -33,6 +33,18 @@ impl Refusal {
         }
     }
 
+    /// The refusal inside Azure's successful response to a batch, which contains a whole HTTP response for its one deletion.
+    pub(crate) fn in_batch(server: String, body: &[u8]) -> Option<Self> {
+        let body = String::from_utf8_lossy(body);
+        let after = |start| body.lines().find_map(|line| line.strip_prefix(start));
+        let status: StatusCode = after("HTTP/1.1 ")?.get(..3)?.parse().ok()?;
+        if status.is_success() {
+            return None;
+        }
+        let code = after("x-ms-error-code: ").or_else(|| element(&body, "Code"));
+        Some(Self { server, status, code: code.and_then(word).unwrap_or_default(), region: None })
+    }
+
     /// Whether the bucket exists, and lacks the object. A bare 404 may come from any web server, and proves neither.
     pub(crate) fn is_missing_object(&self) -> bool {
         self.status == StatusCode::NOT_FOUND && matches!(self.code.as_str(), "NoSuchKey" | "BlobNotFound")

@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider, Checksum};
 use object_store::azure::{AzureConfigKey, AzureCredentialProvider, MicrosoftAzureBuilder};
 use object_store::gcp::{GcpCredentialProvider, GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{BackoffConfig, GetOptions, ObjectStore, ObjectStoreExt, RetryConfig};
 use synod_daemon::bucket::protocol::{FRAME_BYTES_MAX, Frame};
@@ -20,6 +21,8 @@ use crate::transport::{Connector, is_true};
 /// The objects below one prefix of a bucket.
 pub(crate) struct Store {
     objects: Box<dyn ObjectStore>,
+    /// The same objects, if the server speaks S3.
+    amazon: Option<AmazonS3>,
     /// `None` if the user has asked for requests without a signature.
     credentials: Option<Credentials>,
     prefix: Path,
@@ -34,23 +37,23 @@ enum Credentials {
 impl Store {
     /// Reads the variables of this process, and the files with keys that they name. Sends no request.
     pub(crate) fn open(url: &BucketUrl, variables: &Variables) -> Result<Self, Fault> {
-        if url.provider == Provider::S3 && lacks_amazon_credentials(variables) {
-            return Err(Fault::NoCredentials);
+        if url.provider == Provider::S3 {
+            check_amazon_credentials(variables)?;
         }
-        Self::build(url).map_err(Fault::Settings)
+        Self::build(url, variables).map_err(Fault::Settings)
     }
 
-    fn build(url: &BucketUrl) -> object_store::Result<Self> {
+    fn build(url: &BucketUrl, variables: &Variables) -> object_store::Result<Self> {
         let prefix = Path::parse(&url.prefix)?;
         let backoff = BackoffConfig { init_backoff: RETRY_DELAY_MIN, max_backoff: RETRY_DELAY_MAX, base: 2.0 };
         let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: Duration::MAX };
         match url.provider {
             Provider::S3 => {
-                let builder = AmazonS3Builder::from_env().with_url(&url.bucket);
+                let builder = amazon_builder(variables).with_url(&url.bucket);
                 let is_signed = !is_true(builder.get_config_value(&AmazonS3ConfigKey::SkipSignature));
                 let store = builder.with_retry(retry).with_http_connector(Connector).build()?;
                 let credentials = is_signed.then(|| Credentials::S3(store.credentials().clone()));
-                Ok(Self { objects: Box::new(store), credentials, prefix })
+                Ok(Self { objects: Box::new(store.clone()), amazon: Some(store), credentials, prefix })
             }
             Provider::Google => {
                 let builder =
@@ -58,14 +61,14 @@ impl Store {
                 let is_signed = !is_true(builder.get_config_value(&GoogleConfigKey::SkipSignature));
                 let store = builder.with_retry(retry).with_http_connector(Connector).build()?;
                 let credentials = is_signed.then(|| Credentials::Google(store.credentials().clone()));
-                Ok(Self { objects: Box::new(store), credentials, prefix })
+                Ok(Self { objects: Box::new(store), amazon: None, credentials, prefix })
             }
             Provider::Azure => {
-                let builder = MicrosoftAzureBuilder::from_env().with_url(&url.bucket);
+                let builder = azure_builder(variables).with_url(&url.bucket);
                 let is_signed = !is_true(builder.get_config_value(&AzureConfigKey::SkipSignature));
                 let store = builder.with_retry(retry).with_http_connector(Connector).build()?;
                 let credentials = is_signed.then(|| Credentials::Azure(store.credentials().clone()));
-                Ok(Self { objects: Box::new(store), credentials, prefix })
+                Ok(Self { objects: Box::new(store), amazon: None, credentials, prefix })
             }
         }
     }
@@ -114,6 +117,9 @@ impl Store {
         let mut parts = match within(&deadline, self.objects.get_opts(&self.path(name), options)).await {
             Ok(response) => response.into_stream(),
             Err(fault) if fault.refusal().is_some_and(Refusal::is_beyond_end) => return Ok(()),
+            Err(fault) if fault.refusal().is_some_and(|refusal| refusal.code == "AccessDenied") => {
+                return Err(if self.is_missing(name, &deadline).await? { Fault::Missing } else { fault });
+            }
             // For an empty object, some servers ignore the range, which `object_store` rejects.
             Err(Fault::Request(error)) if self.is_empty(name, &error, &deadline).await => return Ok(()),
             Err(fault) => return Err(fault),
@@ -131,6 +137,15 @@ impl Store {
         Ok(())
     }
 
+    /// Whether a listing proves that there is no such object. To credentials that may list only one prefix, Ceph denies the read of a
+    /// missing object instead of reporting it.
+    async fn is_missing(&self, name: &str, deadline: &Deadline) -> Result<bool, Fault> {
+        let Some(amazon) = &self.amazon else { return Ok(false) };
+        let path = self.path(name);
+        let page = within(deadline, amazon.list_paginated(Some(path.as_ref()), PaginatedListOptions::default())).await?;
+        Ok(page.page_token.is_none() && page.result.objects.iter().all(|object| object.location != path))
+    }
+
     /// Whether a read has failed with `error` only because the object is empty.
     async fn is_empty(&self, name: &str, error: &object_store::Error, deadline: &Deadline) -> bool {
         let has_response = crate::diagnosis::find::<object_store::RetryError>(error).is_none();
@@ -140,8 +155,6 @@ impl Store {
     async fn delete(&self, name: &str, deadline: &Deadline) -> Result<(), Fault> {
         match within(deadline, self.objects.delete(&self.path(name))).await {
             Err(fault) if fault.refusal().is_some_and(Refusal::is_missing_object) => Ok(()),
-            // Azure reports this inside the successful response to a batch.
-            Err(Fault::Request(object_store::Error::NotFound { .. })) => Ok(()),
             result => result,
         }
     }
@@ -178,18 +191,53 @@ async fn within<T>(deadline: &Deadline, step: impl Future<Output = object_store:
     }
 }
 
-/// Whether only the machine's identity is left, and the user has ruled it out. `object_store` ignores Amazon's variable for that.
-fn lacks_amazon_credentials(variables: &Variables) -> bool {
+/// Adds a checksum to each upload, because a bucket with Object Lock demands one. The signature needs the same digest anyway.
+fn amazon_builder(variables: &Variables) -> AmazonS3Builder {
+    let builder = AmazonS3Builder::from_env();
+    // Amazon's own tools have this variable for servers that refuse checksums.
+    let calculation = variables.expose_secret("AWS_REQUEST_CHECKSUM_CALCULATION");
+    let is_unwanted = calculation.is_some_and(|value| value.eq_ignore_ascii_case("when_required"));
+    if is_unwanted || builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_some() {
+        return builder;
+    }
+    builder.with_checksum_algorithm(Checksum::SHA256)
+}
+
+/// Adds the variables of Azure's command line, which `object_store` does not know.
+fn azure_builder(variables: &Variables) -> MicrosoftAzureBuilder {
+    let mut builder = MicrosoftAzureBuilder::from_env();
+    for (name, key) in
+        [("AZURE_STORAGE_ACCOUNT", AzureConfigKey::AccountName), ("AZURE_STORAGE_KEY", AzureConfigKey::AccessKey)]
+    {
+        if let Some(value) = variables.expose_secret(name)
+            && builder.get_config_value(&key).is_none()
+        {
+            builder = builder.with_config(key, value);
+        }
+    }
+    builder
+}
+
+/// Fails if only the machine's identity is left, and the user wants another one. `object_store` ignores the variables that say so.
+fn check_amazon_credentials(variables: &Variables) -> Result<(), Fault> {
     let sources =
         ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_SKIP_SIGNATURE"];
     let is_set = |name| variables.expose_secret(name).is_some();
     let has_role = is_set("AWS_WEB_IDENTITY_TOKEN_FILE") && is_set("AWS_ROLE_ARN");
     let has_pod = is_set("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") && is_set("AWS_CONTAINER_CREDENTIALS_FULL_URI");
-    let has_source = has_role || has_pod || sources.into_iter().any(is_set);
-    !has_source && is_true(variables.expose_secret("AWS_EC2_METADATA_DISABLED"))
+    if has_role || has_pod || sources.into_iter().any(is_set) {
+        return Ok(());
+    }
+    if let Some(variable) = ["AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FILE"].into_iter().find(|&name| is_set(name)) {
+        return Err(Fault::Profile(variable));
+    }
+    if is_true(variables.expose_secret("AWS_EC2_METADATA_DISABLED")) {
+        return Err(Fault::NoCredentials);
+    }
+    Ok(())
 }
 
-/// How often a failed request to a bucket is repeated. That covers a connection that the server has closed; callers retry later.
+/// How often the bucket's process repeats a failed request. That covers a connection that the server has closed; its callers retry later.
 const RETRIES_MAX: usize = 2;
 
 /// The shortest pause before a request to a bucket is repeated. A new connection usually works at once.
@@ -200,3 +248,19 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The end of the largest range that is asked of a bucket. Servers parse offsets as signed numbers, and no object is a petabyte long.
 const OFFSET_MAX: u64 = 1 << 50;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_profile_never_yields_to_the_machines_identity() {
+        let check = |names: &[&str]| {
+            let environment = names.iter().map(|name| ((*name).to_owned(), "bank".to_owned()));
+            check_amazon_credentials(&Variables::new(Provider::S3, environment))
+        };
+        assert!(matches!(check(&["AWS_PROFILE"]), Err(Fault::Profile("AWS_PROFILE"))));
+        check(&["AWS_PROFILE", "AWS_ACCESS_KEY_ID"]).unwrap();
+        check(&[]).unwrap();
+    }
+}

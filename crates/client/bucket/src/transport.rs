@@ -56,6 +56,7 @@ impl HttpService for Transport {
             return Err(HttpError::new(HttpErrorKind::InvalidRequest, Unanswered::PlainHttp { server }));
         }
         let is_object = request.headers().contains_key(RANGE);
+        let is_batch = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "comp=batch"));
         let (head, body) = request.into_parts();
         let request = Request::from_parts(head, Full::new(body.collect().await?.to_bytes()));
         let response = self.send(&server, request).await.map_err(|cause| {
@@ -67,9 +68,14 @@ impl HttpService for Transport {
         if !head.status.is_success() {
             let text = tokio::time::timeout(REFUSAL_DELAY_MAX, Limited::new(body, REFUSAL_BYTES_MAX).collect()).await;
             let text = text.ok().and_then(Result::ok).map(|text| text.to_bytes()).unwrap_or_default();
-            let refusal = Refusal::new(server, &head, &text);
-            let kind = if refusal.is_temporary() { HttpErrorKind::Request } else { HttpErrorKind::Unknown };
-            return Err(HttpError::new(kind, refusal));
+            return Err(refused(Refusal::new(server, &head, &text)));
+        }
+        if is_batch {
+            let text = limited(body, REFUSAL_BYTES_MAX, server.clone()).bytes().await?;
+            return match Refusal::in_batch(server, &text) {
+                Some(refusal) => Err(refused(refusal)),
+                None => Ok(Response::from_parts(head, text.into())),
+            };
         }
         // The store reads an object in parts, and stops at the end of its range. `object_store` collects all other bodies.
         let bytes_max = if is_object { usize::MAX } else { DOCUMENT_BYTES_MAX };
@@ -97,6 +103,12 @@ impl fmt::Debug for Transport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Transport").field("allows_http", &self.allows_http).finish_non_exhaustive()
     }
+}
+
+/// The error for a refusal. Its kind makes `object_store` repeat a temporary one.
+fn refused(refusal: Refusal) -> HttpError {
+    let kind = if refusal.is_temporary() { HttpErrorKind::Request } else { HttpErrorKind::Unknown };
+    HttpError::new(kind, refusal)
 }
 
 /// A body that fails after `bytes_max`. It hides the length that the server has announced, which `object_store` would allocate.

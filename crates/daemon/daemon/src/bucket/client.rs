@@ -16,7 +16,7 @@ use synod_host::Objects;
 use super::process::Process;
 use super::protocol::Frame;
 use super::url::{BucketUrl, is_name};
-use super::{ARGUMENT, Deadline, Options, Variables, variables_file};
+use super::{ARGUMENT, Deadline, Options, VARIABLES_FILE, Variables, variables_file};
 
 pub(super) struct Bucket {
     url: BucketUrl,
@@ -90,7 +90,12 @@ impl Bucket {
     fn inputs(&self) -> io::Result<Inputs> {
         let mut variables = self.environment.clone();
         if let Some(node) = &self.node {
-            variables.extend(variables_file::read(node).map_err(io::Error::other)?);
+            let of_node = variables_file::read(node).map_err(io::Error::other)?;
+            if node.join(VARIABLES_FILE).exists() {
+                variables.replace(of_node);
+            } else {
+                variables.extend(of_node);
+            }
         }
         let paths = variables.files().into_iter().chain(RESOLVER_FILES.map(PathBuf::from));
         let files = paths.map(|path| version_of(&path)).collect();

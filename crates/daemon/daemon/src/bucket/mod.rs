@@ -12,6 +12,7 @@
 //! | `url` | which URLs name a bucket |
 //! | `variables`, `variables_file` | the child's environment, with the credentials |
 //! | `client` | the calls of [`Objects`] |
+//! | `retries` | how a command waits for a bucket that is overloaded |
 //! | `process` | one child, and the threads at its pipes |
 //! | [`protocol`], `deadline` | what both processes must agree on |
 
@@ -19,6 +20,7 @@ mod client;
 mod deadline;
 mod process;
 pub mod protocol;
+mod retries;
 mod url;
 mod variables;
 mod variables_file;
@@ -37,18 +39,23 @@ pub use self::variables_file::{ROOTS_FILE, VARIABLES_FILE};
 use crate::failure::Failure;
 pub use synod_enclave::Confinement;
 
-/// The objects below `url`, such as `s3://bucket/prefix`. The credentials come from the variables of this process.
+/// The objects below `url`, such as `s3://bucket/prefix`, for a command. The credentials come from the variables of this process.
 ///
-/// This sends no request, so it succeeds while the storage is down.
+/// This sends no request, so it succeeds while the storage is down. A call that fails temporarily is repeated for about two minutes.
 ///
 /// # Errors
 /// If the URL does not name a bucket, or contains credentials.
 pub fn connect(url: &str) -> Result<Arc<dyn Objects>, Failure> {
-    connect_with(url, Options::default())
+    connect_with(url, Options::default()).map(with_retries)
 }
 
-/// Like [`connect`], for the node in the directory `node`. Its [`VARIABLES_FILE`] and its [`ROOTS_FILE`] override the variables of this
-/// process. The next call follows any change of these files.
+/// Lets the calls of a command wait for a bucket that fails temporarily.
+pub(crate) fn with_retries(objects: Arc<dyn Objects>) -> Arc<dyn Objects> {
+    Arc::new(retries::Retrying::new(objects))
+}
+
+/// Like [`connect`], for the node in the directory `node`, whose calls fail quickly. Its [`VARIABLES_FILE`] and its [`ROOTS_FILE`] take
+/// the place of the variables of this process. The next call follows any change of these files.
 ///
 /// # Errors
 /// As [`connect`].
@@ -56,7 +63,7 @@ pub fn connect_node(url: &str, node: &Path) -> Result<Arc<dyn Objects>, Failure>
     connect_with(url, Options { node: Some(node.to_owned()), ..Options::default() })
 }
 
-/// Like [`connect`], with these options.
+/// Like [`connect_node`], with these options.
 ///
 /// # Errors
 /// As [`connect`].

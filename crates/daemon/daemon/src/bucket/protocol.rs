@@ -150,8 +150,17 @@ pub const FRAME_BYTES_MAX: usize = 256 << 10;
 const REASON_BYTES_MAX: usize = 600;
 
 /// The kinds of errors that cross the pipe. Any other becomes the first.
-const ERROR_KINDS: [ErrorKind; 5] =
-    [ErrorKind::Other, ErrorKind::NotFound, ErrorKind::PermissionDenied, ErrorKind::TimedOut, ErrorKind::StorageFull];
+const ERROR_KINDS: [ErrorKind; 7] = [
+    ErrorKind::Other,
+    ErrorKind::NotFound,
+    ErrorKind::PermissionDenied,
+    ErrorKind::TimedOut,
+    ErrorKind::StorageFull,
+    // The server asks the client to try again later.
+    ErrorKind::WouldBlock,
+    // The server is unreachable, or its response has broken off.
+    ErrorKind::NotConnected,
+];
 
 const DATA: u8 = 1;
 const PUT: u8 = 2;

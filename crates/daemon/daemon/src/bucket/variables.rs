@@ -51,6 +51,22 @@ impl Variables {
         }
     }
 
+    /// Replaces the variables with those of a node's `file`, and keeps only what describes the machine.
+    ///
+    /// The process may be a backup, whose own variables are for another bucket. In a mixture, its session token would reach the archive's
+    /// server, or its endpoint would get the requests for the archive.
+    pub(super) fn replace(&mut self, file: Vec<(String, String)>) {
+        let has_credentials = file.iter().any(|(name, value)| is_credential(name) && !value.is_empty());
+        let uses_pod_identity = !has_credentials && !self.token_files().is_empty();
+        self.values.retain(|name, _| {
+            let name = name.as_str();
+            let is_of_pod = TOKEN_FILES.contains(&name) || POD_IDENTITY.contains(&name);
+            let is_of_machine = MACHINE.contains(&name) || (COMMON.contains(&name) && name != ROOTS_VARIABLE);
+            is_of_machine || (is_of_pod && uses_pod_identity)
+        });
+        self.extend(file);
+    }
+
     /// The value of a variable.
     pub fn expose_secret(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
@@ -113,6 +129,11 @@ pub(super) fn is_path(name: &str) -> bool {
     TOKEN_FILES.contains(&name) || START_FILES.contains(&name)
 }
 
+/// Whether the variable gives access, like `AWS_SECRET_ACCESS_KEY` and unlike `AWS_SSE_KMS_KEY_ID`.
+fn is_credential(name: &str) -> bool {
+    ["_KEY", "_SECRET", "_TOKEN", "_TOKEN_FILE"].iter().any(|end| name.ends_with(end))
+}
+
 fn is_secret(name: &str, value: &str) -> bool {
     // Users paste a key into the variable for its file.
     if is_path(name) && Path::new(value).exists() {
@@ -134,6 +155,31 @@ fn without_credentials(word: &str) -> String {
 pub(super) const ROOTS_VARIABLE: &str = "SSL_CERT_FILE";
 
 const COMMON: [&str; 6] = ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy", ROOTS_VARIABLE, "SSL_CERT_DIR"];
+
+/// The variables that say whether plain HTTP is allowed, and where the machine's own identity is. None of them selects a bucket's server.
+const MACHINE: [&str; 12] = [
+    "AWS_ALLOW_HTTP",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_EC2_METADATA_DISABLED",
+    "AWS_METADATA_ENDPOINT",
+    "AZURE_ALLOW_HTTP",
+    "AZURE_MSI_ENDPOINT",
+    "GCE_METADATA_HOST",
+    "GCE_METADATA_IP",
+    "GCE_METADATA_ROOT",
+    "GOOGLE_ALLOW_HTTP",
+    "IDENTITY_ENDPOINT",
+    "IDENTITY_HEADER",
+];
+
+/// What Kubernetes sets beside one of the [`TOKEN_FILES`], in each container of a pod with a cloud identity.
+const POD_IDENTITY: [&str; 5] = [
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_ROLE_ARN",
+    "AZURE_AUTHORITY_HOST",
+    "AZURE_CLIENT_ID",
+    "AZURE_TENANT_ID",
+];
 
 const TOKEN_FILES: [&str; 3] =
     ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "AZURE_FEDERATED_TOKEN_FILE"];
@@ -172,6 +218,28 @@ mod tests {
         ];
         let kept = [("AWS_REGION", "eu-west-1"), ("SSL_CERT_FILE", "/bank.crt"), ("https_proxy", "proxy:3128")];
         assert_eq!(variables(Provider::S3, &environment), variables(Provider::S3, &kept));
+    }
+
+    #[test]
+    fn a_file_inherits_only_what_describes_the_machine() {
+        type List<'a> = &'a [(&'a str, &'a str)];
+        let machine = [("AWS_EC2_METADATA_DISABLED", "true"), ("https_proxy", "proxy:3128")];
+        let backup =
+            [("AWS_ENDPOINT_URL", "copies"), ("AWS_REGION", "a"), ("AWS_SESSION_TOKEN", "b"), ("AWS_CA_BUNDLE", "c")];
+        let pod = [("AZURE_CLIENT_ID", "pod"), ("AZURE_FEDERATED_TOKEN_FILE", "/token")];
+        let principal = [("AZURE_CLIENT_ID", "backup"), ("AZURE_CLIENT_SECRET", "hunter2")];
+        let account = [("AZURE_STORAGE_ACCOUNT_NAME", "north")];
+        let rows: [(Provider, List<'_>, List<'_>, List<'_>); 4] = [
+            (Provider::S3, &backup, &[("AWS_SECRET_ACCESS_KEY", "node")], &[]),
+            (Provider::Azure, &pod, &account, &pod),
+            (Provider::Azure, &pod, &[("AZURE_STORAGE_SAS_TOKEN", "node")], &[]),
+            (Provider::Azure, &principal, &account, &[]),
+        ];
+        for (provider, environment, file, inherited) in rows {
+            let mut found = variables(provider, &[&machine[..], environment].concat());
+            found.replace(file.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect());
+            assert_eq!(found, variables(provider, &[&machine[..], file, inherited].concat()));
+        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ impl NodeArchive {
     /// before an archived file is read.
     pub fn new(directory: &Path, bucket: Option<&(String, PathBuf)>) -> Result<Arc<Self>, Failure> {
         let bucket = bucket.map(|(url, node)| bucket::connect_node(url, node)).transpose()?;
-        Ok(Arc::new(Self { directory: directory.into(), bucket }))
+        Ok(Arc::new(Self { directory: directory.into(), bucket: bucket.map(bucket::with_retries) }))
     }
 
     /// What the node has archived until now.

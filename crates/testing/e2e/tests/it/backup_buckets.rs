@@ -190,7 +190,18 @@ fn a_faulty_bucket_fails_rounds_and_loses_nothing() {
     let start = || ScheduledBackup::start(&sandbox, &url, "1s", &storage.variables());
     let mut backup = start();
     backup.wait_for_success_after(0);
-    for mode in [StorageMode::Down, StorageMode::Full, StorageMode::WrongBytes, StorageMode::ShortBytes] {
+
+    // A round outlasts an outage that is longer than the three attempts of the bucket's process.
+    let failures = backup.metric("failures_total");
+    storage.set_mode(StorageMode::Down);
+    let before = storage.requests();
+    wait_until("the backup repeats a call", || (storage.requests() > before + 3).then_some(()));
+    let last = backup.metric("last_success_timestamp_seconds");
+    storage.set_mode(StorageMode::Healthy);
+    backup.wait_for_success_after(last);
+    assert_eq!(backup.metric("failures_total"), failures, "{}", backup.said());
+
+    for mode in [StorageMode::Full, StorageMode::WrongBytes, StorageMode::ShortBytes] {
         sandbox.put(1, &format!("{mode:?}"));
         let failures = backup.metric("failures_total");
         storage.set_mode(mode);

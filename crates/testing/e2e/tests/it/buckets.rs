@@ -110,7 +110,7 @@ fn calls_work_again_after_each_fault() {
     let objects = connect(&storage, &storage.url("node"), &[]);
     objects.put("a", "abcd".into()).unwrap();
     for (mode, read, written) in [
-        (StorageMode::Down, Err(ErrorKind::Other), Err(ErrorKind::Other)),
+        (StorageMode::Down, Err(ErrorKind::NotConnected), Err(ErrorKind::NotConnected)),
         (StorageMode::Full, Ok("abcd"), Err(ErrorKind::StorageFull)),
         (StorageMode::WrongBytes, Ok("abbd"), Ok(())),
         (StorageMode::ShortBytes, Ok("ab"), Ok(())),
@@ -166,14 +166,14 @@ fn a_node_follows_changes_of_its_files() {
     let objects = bucket::connect_with(&storage.url("node"), options).unwrap();
     let refusal = || objects.put("a", "abcd".into()).unwrap_err().to_string();
 
-    let endpoint = format!("AWS_ENDPOINT=https://localhost:{}\n", storage.port());
-    fs::write(node.path().join(VARIABLES_FILE), format!("{endpoint}AWS_SECRET_ACCESS_KEY=revoked")).unwrap();
+    let variables = format!("{}AWS_ENDPOINT=https://localhost:{}\n", storage.variables_file(), storage.port());
+    fs::write(node.path().join(VARIABLES_FILE), format!("{variables}AWS_SECRET_ACCESS_KEY=revoked")).unwrap();
     assert!(refusal().contains("archive.crt"), "{}", refusal());
     fs::write(node.path().join(ROOTS_FILE), storage.root_certificate()).unwrap();
     assert!(refusal().contains("rejects the signature"), "{}", refusal());
     fs::write(node.path().join(VARIABLES_FILE), "pasted").unwrap();
     assert!(refusal().contains("archive.env: line 1"), "{}", refusal());
-    fs::write(node.path().join(VARIABLES_FILE), endpoint).unwrap();
+    fs::write(node.path().join(VARIABLES_FILE), variables).unwrap();
     objects.put("a", "abcd".into()).unwrap();
 }
 

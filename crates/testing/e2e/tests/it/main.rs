@@ -12,6 +12,7 @@ mod backup_buckets;
 mod bad_input;
 mod bonds;
 mod bucket_archive;
+mod bucket_clouds;
 mod buckets;
 mod client_api;
 mod clients;

@@ -158,7 +158,7 @@ const FOLDER: &str = "leases";
 
 const CONTENT: Bytes = Bytes::from_static(b"synod backup writes to this prefix\n");
 
-/// How long an object counts. It covers the time until the next renewal, one slow write, and clocks that differ by some minutes.
+/// How long an object counts. It covers the time until the next renewal, one slow or repeated write, and clocks that differ by some minutes.
 const LIFETIME: Duration = Duration::from_mins(10);
 
 /// The age at which a backup renews its lease before a change. Each renewal takes three requests.

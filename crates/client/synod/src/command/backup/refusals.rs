@@ -74,8 +74,8 @@ pub(super) fn refusal(refused: Refused) -> Failure {
             format!("record {index} of the node differs from that of the copy, and the node's ledger is not newer")
         }
         Refused::Unwritable(error) => {
-            let hint =
-                "the copy is whole, but not current; free some space or make it writable, and run the command again";
+            let remedy = if error.kind() == io::ErrorKind::StorageFull { "free some space" } else { "correct that" };
+            let hint = format!("the copy is whole, but not current; {remedy}, and run the command again");
             return Failure::new(format!("cannot write the copy: {error}"), hint);
         }
     };

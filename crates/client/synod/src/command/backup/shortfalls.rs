@@ -104,7 +104,9 @@ impl Shortfalls {
                 Ok(_) => continue,
                 Err(why) => why,
             };
-            self.add_fault(describe(&file.path, &why), REMOVE_DAMAGED);
+            // Such a file may be intact, as in a cold storage class, and the node may no longer have it.
+            let hint = if matches!(why, Unusable::Unreadable(_)) { MAKE_READABLE } else { REMOVE_DAMAGED };
+            self.add_fault(describe(&file.path, &why), hint);
         }
     }
 
@@ -125,6 +127,8 @@ pub(super) fn reaches(last: TxId, committed: TxId) -> bool {
 }
 
 const REMOVE_DAMAGED: &str = "remove each damaged file from the copy, and back up again";
+
+const MAKE_READABLE: &str = "make all files of the copy readable, and back up again";
 
 const RESTORE_PAYLOAD: &str = "the node lacks these payloads too: let another holder's node run, or copy their files from another backup \
      to the node's ledger/payloads; if a content is lost for good, run synod payload delete";

@@ -89,6 +89,7 @@ fn write_credentials(node: &Node, storage: &ObjectStorage, secret: &str) {
         format!("AWS_ACCESS_KEY_ID={}", ObjectStorage::ACCESS_KEY_ID),
         format!("export AWS_SECRET_ACCESS_KEY='{secret}'"),
         "AWS_UNSIGNED_PAYLOAD=true".to_owned(),
+        "AWS_REQUEST_CHECKSUM_CALCULATION=when_required".to_owned(),
         "AWS_EC2_METADATA_DISABLED=true".to_owned(),
     ];
     fs::write(node.dir.join(VARIABLES_FILE), lines.join("\r\n")).unwrap();
