@@ -14,6 +14,7 @@ use std::fs::{File, TryLockError};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
+use synod_crypto::slot::slot_of;
 use synod_crypto::{ActorKey, Certificate, NodeKey};
 use synod_enclave::SLOT_KEY;
 use synod_governance::limits::EVIDENCE_BYTES_MAX;
@@ -60,6 +61,12 @@ impl NodeDir {
             bucket @ ArchivePlace::Bucket(_) => bucket,
         });
         Ok(NodeConfig { directory: self.join(LEDGER), archive, record_boundary: None, ..config })
+    }
+
+    /// The slot that `slot.crt` names; `None` before the node has got the network's keys once.
+    pub fn slot(&self) -> Option<NodeId> {
+        let certificate = stall::watched(|| synod_files::certificate(&self.join(SLOT_CERTIFICATE))).ok()?;
+        slot_of(certificate.der()).ok()
     }
 
     /// Whether the node runs. Its file `pid` outlives a crash, and in a container the next process gets the same ID.

@@ -113,7 +113,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         Ok(None) => return Ok(()),
         Err(failure)
             if is_caused_by_ledger(failure.error())
-                && has_peers(&config)
+                && has_peers(dir, &config)
                 && host.ledger_files().check_outline().is_err() =>
         {
             repair_outline(dir, &platform, &mut host, until_true(is_asked_to_stop.clone())).hint(THREADS)?;
@@ -164,7 +164,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
             interval,
             kept: host.snapshots_kept(),
             history,
-            has_peers: has_peers(&config),
+            has_peers: has_peers(dir, &config),
         }),
         snapshots_set_aside,
         vouchers,
@@ -194,7 +194,7 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
         Err(error) if is_caused_by_gap(&error) => return fetch_first(&host),
         // The ledger has room for one gap, and a copy may need it.
         Err(error) if is_caused_by_deletion(&error) && host.gap().is_some() => return fetch_first(&host),
-        Err(error) if is_caused_by_deletion(&error) && has_peers(&config) => {
+        Err(error) if is_caused_by_deletion(&error) && has_peers(dir, &config) => {
             tracing::warn!(target: log::RUN, "the node has no usable snapshot, so it copies one from a peer");
             let stop = until_true(is_asked_to_stop.clone());
             provision::unlock(dir, options.vm_disk.as_deref(), &mut host, &platform, Need::Snapshot, stop)?;
@@ -231,7 +231,9 @@ pub fn run(options: &RunOptions, kits: &[AdapterKit], companions: &[CompanionKit
     history_fetcher.start(enclave.port()).hint(THREADS)?;
     signature_collector.start(enclave.port()).hint(THREADS)?;
     Retainer::new(dir, &platform, &config, &mut host, enclave.port()).start().hint(THREADS)?;
-    host.archiver().map_or(Ok(()), |archiver| archiving::start(archiver, enclave.port())).hint(THREADS)?;
+    if let Some(archiver) = host.archiver(has_peers(dir, &config)) {
+        archiving::start(archiver, enclave.port()).hint(THREADS)?;
+    }
     let scanner = Scanner::new(Repairer::new(dir, &platform, host.ledger_files()));
     let port = enclave.port();
     repaired.into_iter().for_each(|file| port.report_damaged_file(file, true));
@@ -357,8 +359,8 @@ pub(crate) fn requires_jail(options: &RunOptions, config: &NodeConfig, is_measur
     distrusts_host || !is_waived
 }
 
-fn has_peers(config: &NodeConfig) -> bool {
-    config.peers.values().any(|address| *address != config.peer_address)
+fn has_peers(dir: &NodeDir, config: &NodeConfig) -> bool {
+    !config.other_peers(dir.slot()).is_empty()
 }
 
 /// Replaces this process with a new start of the same program, which keeps its ID and its supervisor. Returns only if that fails.
@@ -520,6 +522,17 @@ const NO_SNAPSHOT: &str = "after a deletion, a node can only start from a snapsh
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{list_under_public_address, made_for_test};
+
+    #[test]
+    fn a_node_that_lists_only_itself_has_no_peers() {
+        for (nodes, expected) in [(1, false), (2, true)] {
+            let net = made_for_test(nodes);
+            let dir = NodeDir::new(net.path().join("node-1"));
+            list_under_public_address(&dir);
+            assert_eq!(has_peers(&dir, &dir.config().unwrap()), expected);
+        }
+    }
 
     #[test]
     fn no_host_of_a_vm_can_waive_the_jail() {

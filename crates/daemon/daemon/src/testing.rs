@@ -52,6 +52,11 @@ pub fn made_for_test(nodes: u64) -> TempDir {
     net
 }
 
+/// Adds the node to its own `[peers]`, as `synod network accept` does.
+pub fn list_under_public_address(dir: &NodeDir) {
+    dir.add_peers([(dir.slot().unwrap(), "public.invalid:7001".into())]).unwrap();
+}
+
 fn genesis(members: &[(&ActorKey, &str)], nodes: &BTreeMap<NodeId, NodeKey>) -> Genesis {
     let validity = Validity::days(now(), 1);
     let mut genesis = Genesis::new("test", now()).unwrap();

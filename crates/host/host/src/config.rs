@@ -251,6 +251,15 @@ impl NodeConfig {
         Ok(config)
     }
 
+    /// The [peers](Self::peers) without the node itself, which has the slot `own`.
+    ///
+    /// The address alone does not show which entry that is: a node usually listens on `0.0.0.0`, and is listed under its public name.
+    pub fn other_peers(&self, own: Option<NodeId>) -> BTreeMap<NodeId, String> {
+        let mut peers = self.peers.clone();
+        peers.retain(|slot, address| Some(*slot) != own && *address != self.peer_address);
+        peers
+    }
+
     /// The archive, if it is a directory.
     pub fn archive_directory(&self) -> Option<&Path> {
         if let Some(ArchivePlace::Directory(path)) = &self.archive { Some(path) } else { None }

@@ -240,11 +240,10 @@ impl Host {
     }
 
     /// What moves old files to the bucket; `None` without one. The caller runs it on a thread of its own, once members have chosen a
-    /// protocol with segments.
-    pub fn archiver(&mut self) -> Option<Archiver> {
+    /// protocol with segments. If the node `has_peers`, they can replace damaged history.
+    pub fn archiver(&mut self, has_peers: bool) -> Option<Archiver> {
         self.config.bucket()?;
         let budget = self.config.unarchived_mib.saturating_mul(1 << 20);
-        let has_peers = self.config.peers.values().any(|address| *address != self.config.peer_address);
         let archive = Arc::clone(self.ledger.archive());
         Some(Archiver::new(archive, self.ledger_files(), Arc::clone(&self.local_history), budget, has_peers))
     }

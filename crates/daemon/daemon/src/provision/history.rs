@@ -147,10 +147,10 @@ impl HistoryFetcher {
         nodes: &[Arc<LockedNode>],
         enclave: &EnclavePort,
     ) -> Asked {
-        let peers: Vec<_> = config.peers.iter().filter(|(_, address)| **address != config.peer_address).collect();
+        let peers: Vec<_> = config.other_peers(self.dir.slot()).into_iter().collect();
         let mut denials = 0;
         for _ in &peers {
-            let (peer, address) = peers[self.failures % peers.len()];
+            let (peer, address) = &peers[self.failures % peers.len()];
             for node in nodes {
                 let fetch =
                     async { node.fetch_history(dial(address).await?, file, &self.history, enclave.nodes()).await };
@@ -207,10 +207,11 @@ fn scan(history: &HistoryFiles) {
     let first = u32::from_le_bytes(synod_crypto::random_bytes());
     for position in first as usize..usize::MAX {
         thread::sleep(SCAN_INTERVAL);
-        let (listed, missing) = (history.listed(), history.missing().unwrap_or_default());
-        let Some(file) = position.checked_rem(listed.len()).map(|place| &listed[place]) else { continue };
+        let listed = history.listed();
         // A bucket checks its own objects, and each byte from it may cost money.
-        if missing.iter().any(|other| other.number() == file.number()) || history.files.is_archived(file.number()) {
+        let local: Vec<_> = listed.iter().filter(|file| !history.files.is_archived(file.number())).collect();
+        let Some(file) = position.checked_rem(local.len()).map(|place| local[place]) else { continue };
+        if history.missing().unwrap_or_default().iter().any(|other| other.number() == file.number()) {
             continue;
         }
         let mut unpaused_bytes = 0;

@@ -37,14 +37,14 @@ impl HorizonRequests {
     /// If the node's settings or keys are unreadable.
     pub async fn horizon(&self) -> Result<Option<Horizon>, Failure> {
         let (config, nodes) = self.read_settings()?;
-        let mut peers = reported_peers::without_reported(&self.dir, &config.peers)?;
-        peers.retain(|_, address| *address != config.peer_address);
+        let others = config.other_peers(self.dir.slot());
+        let peers = reported_peers::without_reported(&self.dir, &others)?;
         let mut requests = JoinSet::new();
         for address in peers.values() {
             requests.spawn(timeout(ANSWER_TIME_MAX, ask_for_horizon(nodes.clone(), address.clone())));
         }
         // A peer may have reported itself under further slots, so those do not count. But they show that one peer is not all.
-        let has_several_peers = config.peers.values().filter(|address| **address != config.peer_address).count() > 1;
+        let has_several_peers = others.len() > 1;
         let needed = Threshold::Horizon.of(peers.len()).max(1 + usize::from(has_several_peers));
         if has_several_peers && peers.len() < needed {
             let hint = "check the addresses under [peers], and then delete their lines in the file reported-peers";
@@ -69,7 +69,7 @@ impl HorizonRequests {
     pub async fn outline(&self, ledger: &StoredLedger, horizon: &Horizon) -> Result<Option<Vec<LogRecord>>, Failure> {
         let (config, nodes) = self.read_settings()?;
         for node in nodes {
-            for (peer, address) in config.peers.iter().filter(|(_, address)| **address != config.peer_address) {
+            for (peer, address) in &config.other_peers(self.dir.slot()) {
                 match async { node.fetch_outline(dial(address).await?, ledger, horizon).await }.await {
                     Ok(outline) => return Ok(Some(outline)),
                     Err(error) => {

@@ -285,7 +285,7 @@ mod tests {
 
         provision.slot = NodeId(4);
         certify(&dir, &key, &provision, &mut host).unwrap();
-        assert_eq!(slot_key::certified_slot(&dir), Some(NodeId(4)));
+        assert_eq!(dir.slot(), Some(NodeId(4)));
         assert_eq!(host.vote().unwrap().unwrap().danger_unchecked("the test has written it"), vote_of(4));
     }
 

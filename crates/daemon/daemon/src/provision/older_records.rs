@@ -117,9 +117,7 @@ impl Fetcher {
             return self.skip_deleted(&horizon, outline);
         }
         let (genesis, end) = (self.record(LogIndex(1))?, self.record(self.gap.end())?);
-        let reserve_mib = self.config()?.disk_reserve_mib;
-        let open_writer = if self.may_begin_archive { Gap::writer_to_bucket } else { Gap::writer };
-        let mut writer = stall::watched(|| open_writer(&self.gap, reserve_mib)).hint(DISK)?;
+        let mut writer = self.open_writer(failed_reads)?;
         let stored = record_source(writer.reader());
         let start = self.gap.start();
         let deleted_end = (!self.gap.follows_file()).then_some(start);
@@ -132,17 +130,20 @@ impl Fetcher {
             stall::watched(|| writer.write(&Append { records, ..Append::default() })).hint(DISK)?;
         }
         let (sender, read_error) = mpsc::channel();
+        let is_in_bucket = writer.is_in_bucket();
         let arrived = stored(self.gap.first_missing()).inspect(move |record| {
-            record.as_ref().err().into_iter().for_each(|error| drop(sender.send(synod_host::explained(error))));
+            let Err(error) = record else { return };
+            if is_in_bucket || matches!(ledger_error_in(error), Some(LedgerError::Io { .. })) {
+                drop(sender.send(synod_host::explained(error)));
+            }
         });
         let mut older = OlderRecords::new(&genesis, &outline, deleted_end, Box::new(arrived), end).hint(VERIFY)?;
         // The fetch would continue before the unreadable file, and drop all later ones. That is right only if the file is lost.
         if let Ok(error) = read_error.try_recv()
-            && writer.is_in_bucket()
             && *failed_reads < FAILED_READS_MAX
         {
             *failed_reads += 1;
-            return Err(Failure::new(error, "check the node's bucket"));
+            return Err(Failure::new(error, if is_in_bucket { "check the node's bucket" } else { DISK }));
         }
         *failed_reads = 0;
         older.refused = *refused;
@@ -156,11 +157,10 @@ impl Fetcher {
             let (config, empty) = (self.config()?, StoredLedger::of(std::iter::empty));
             let slots = SlotKey::read_all(&self.dir, &self.platform)?;
             for node in SlotKey::lock_all(&slots, config.network, &self.platform, &empty)? {
-                let mut peers =
-                    Vec::from_iter(config.peers.iter().filter(|(_, address)| **address != config.peer_address));
+                let mut peers = Vec::from_iter(config.other_peers(self.dir.slot()));
                 // In a fixed order, a liar could always be the one that lets the fetch begin again.
                 peers.sort_by_cached_key(|_| random_bytes::<8>());
-                for (peer, address) in peers {
+                for (peer, address) in &peers {
                     let had_records = !older.is_at_start();
                     let mut fetched = ask(&node, address, &mut older, &mut writer, report).await;
                     // This peer has contradicted the records so far, so it comes before the one that has sent them.
@@ -178,6 +178,25 @@ impl Fetcher {
             sleep(delay).await;
             delay = (delay * 2).min(RETRY_DELAY_MAX);
         }
+    }
+
+    /// Continues after the records that have arrived. Gives up unreadable ones only after many `failed_reads` in a row.
+    fn open_writer(&self, failed_reads: &mut u32) -> Result<GapWriter, Failure> {
+        let reserve_mib = self.config()?.disk_reserve_mib;
+        let writer_of = if self.may_begin_archive { Gap::writer_to_bucket } else { Gap::writer };
+        let open = || stall::watched(|| writer_of(&self.gap, reserve_mib));
+        let opened = open();
+        if !matches!(opened, Err(LedgerError::Io { .. })) {
+            return opened.hint(DISK);
+        }
+        if *failed_reads < FAILED_READS_MAX {
+            *failed_reads += 1;
+            return opened.hint(DISK);
+        }
+        tracing::warn!(target: log::OLDER_RECORDS, hint = DISK, "discarding older records that stay unreadable");
+        *failed_reads = 0;
+        stall::watched(|| self.gap.discard_unreadable()).hint(DISK)?;
+        open().hint(DISK)
     }
 
     /// The horizon and the outline before it, if the network has let its nodes delete the record `next`, and a peer sends that outline.
@@ -271,7 +290,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// The longest pause after a failure of the disk. Each attempt first verifies all older records that have arrived.
 const DISK_PAUSE_MAX: Duration = Duration::from_secs(3_600);
 
-/// How often a node tries again to read the older records in its bucket, before it fetches them again: for about an hour.
+/// How often a node tries again to read the older records that have arrived, before it fetches them again: for about an hour.
 const FAILED_READS_MAX: u32 = 6;
 
 /// How often the log reports progress.

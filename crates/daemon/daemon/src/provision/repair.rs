@@ -18,6 +18,7 @@ use synod_types::LogIndex;
 use synod_types::boundary::LogRecord;
 use synod_types::chunk::file_name;
 use tokio::runtime::Builder;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{SlotKey, ledger_of};
@@ -95,7 +96,7 @@ impl Repairer {
         Err(Failure::new(format!("the file has {DAMAGED_PARTS_MAX} damaged parts or more"), DISK))
     }
 
-    /// Asks one peer after the other for the lost records, and returns the first authentic ones.
+    /// Asks the peers for the lost records, and returns the first authentic ones.
     fn fetch(&self, file: LogIndex, part: &DamagedPart) -> Result<Vec<LogRecord>, Failure> {
         let Some(anchor) = &part.anchor else {
             let hint = "a running node repairs it after the next write; otherwise, see Troubleshooting in the manual";
@@ -116,15 +117,14 @@ impl Repairer {
 
         let runtime =
             Builder::new_current_thread().enable_all().build().hint("let the process open files and sockets")?;
-        let mut reasons = Vec::new();
-        for (peer, address) in config.peers.iter().filter(|(_, address)| **address != config.peer_address) {
-            for node in &nodes {
-                match runtime.block_on(ask(node, address, excerpt.clone())) {
-                    Ok(records) => return Ok(records),
-                    Err(error) => reasons.push(format!("node {peer}: {error}")),
-                }
-            }
-        }
+        let requests = config.other_peers(self.dir.slot()).into_iter().map(|(peer, address)| {
+            let request = ask(nodes.clone(), address, excerpt.clone());
+            async move { request.await.map_err(|reason| format!("node {peer}: {reason}")) }
+        });
+        let reasons = match runtime.block_on(first_success(requests, HEAD_START)) {
+            Ok(records) => return Ok(records),
+            Err(reasons) => reasons,
+        };
         if reasons.is_empty() {
             return Err(Failure::new(
                 "this node has no peers",
@@ -138,8 +138,45 @@ impl Repairer {
     }
 }
 
-/// Fetches from one peer.
-async fn ask(node: &LockedNode, address: &str, excerpt: Excerpt) -> Result<Vec<LogRecord>, ProvisionError> {
+/// Returns the first result of the `requests`, or all their errors.
+///
+/// The next request begins when one fails, or after the `head_start`, so a slow peer holds up no other. The head start doubles each time,
+/// because all running requests share this node's link.
+async fn first_success<T: Send + 'static>(
+    mut requests: impl Iterator<Item = impl Future<Output = Result<T, String>> + Send + 'static>,
+    mut head_start: Duration,
+) -> Result<T, Vec<String>> {
+    let mut running = JoinSet::new();
+    let mut errors = Vec::new();
+    loop {
+        if let Some(request) = requests.next() {
+            running.spawn(request);
+        }
+        let Ok(ended) = timeout(head_start, running.join_next()).await else {
+            head_start *= 2;
+            continue;
+        };
+        let Some(ended) = ended else { return Err(errors) };
+        match ended.expect("no request panics or is aborted") {
+            Ok(result) => return Ok(result),
+            Err(error) => errors.push(error),
+        }
+    }
+}
+
+/// Fetches from one peer, with one of this node's keys after the other.
+async fn ask(nodes: Vec<Arc<LockedNode>>, address: String, excerpt: Excerpt) -> Result<Vec<LogRecord>, String> {
+    let mut reasons = Vec::new();
+    for node in nodes {
+        match ask_once(&node, &address, excerpt.clone()).await {
+            Ok(records) => return Ok(records),
+            Err(error) => reasons.push(error.to_string()),
+        }
+    }
+    Err(reasons.join(", "))
+}
+
+async fn ask_once(node: &LockedNode, address: &str, excerpt: Excerpt) -> Result<Vec<LogRecord>, ProvisionError> {
     let stream = dial(address).await?;
     timeout(EXCERPT_TIME_MAX, node.fetch_excerpt(stream, excerpt)).await.map_err(io::Error::from)?
 }
@@ -159,5 +196,38 @@ const DISK: &str = "check the ledger's disk; see Troubleshooting in the manual";
 /// The most parts of a file that one attempt repairs. Each takes a read of the whole file, here and at a peer.
 const DAMAGED_PARTS_MAX: usize = 64;
 
-/// How long one peer may take to send lost records, so that a slow one does not hide the others: a whole file at 1 Mbit/s.
-const EXCERPT_TIME_MAX: Duration = Duration::from_secs(300);
+/// How long the first peer is the only one that is asked. Most damaged parts are small, and arrive sooner.
+const HEAD_START: Duration = Duration::from_secs(1);
+
+/// How long one peer may take to send lost records: a whole file at 1 Mbit/s, on a link that three peers share.
+const EXCERPT_TIME_MAX: Duration = Duration::from_secs(900);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `None` for a peer that never answers.
+    type Answer = Option<Result<u8, &'static str>>;
+
+    async fn request(answer: Answer) -> Result<u8, String> {
+        let Some(answer) = answer else { return std::future::pending().await };
+        answer.map_err(String::from)
+    }
+
+    async fn ask_peers(answers: &[Answer]) -> Result<u8, Vec<String>> {
+        first_success(answers.iter().copied().map(request), Duration::from_millis(1)).await
+    }
+
+    #[tokio::test]
+    async fn slow_peers_hold_up_no_other() {
+        assert_eq!(ask_peers(&[None, Some(Err("busy")), None, Some(Ok(7))]).await, Ok(7));
+    }
+
+    #[tokio::test]
+    async fn a_failure_has_the_reason_of_each_peer() {
+        let mut reasons = ask_peers(&[Some(Err("busy")), Some(Err("down"))]).await.unwrap_err();
+        reasons.sort();
+        assert_eq!(reasons, ["busy", "down"]);
+        assert_eq!(ask_peers(&[]).await, Err(Vec::new()));
+    }
+}

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use super::approvals::AwaitedApprovals;
 use super::claims::{Acceptances, Witnesses, confirm_removal};
 use super::copies::{Copier, Need, hint};
-use super::slot_key::{SlotKey, certified_slot};
+use super::slot_key::SlotKey;
 use super::{key_replaced_hint, reported_peers, stored_ledger};
 use crate::failure::{Failure, Hint, REMOVED};
 use crate::ledger_files::Mark;
@@ -91,7 +91,7 @@ impl<'a> KeyRequests<'a> {
             missing: None,
             acceptances: Acceptances::default(),
             dissenters: BTreeSet::new(),
-            certified_slot: certified_slot(dir),
+            certified_slot: dir.slot(),
             rounds: 0,
             need: Need::Keys,
             has_copied: false,
@@ -184,7 +184,7 @@ impl<'a> KeyRequests<'a> {
     /// How long the node waits for a peer with a snapshot, although it has the keys.
     fn patience_for_snapshot(&self, host: &Host) -> Result<Duration, Failure> {
         let is_outdated = Mark::Outdated.is_set(&*host.signatures()).hint("check the ledger's directory")?;
-        let has_peers = self.config.peers.values().any(|address| *address != self.config.peer_address);
+        let has_peers = !self.other_peers().is_empty();
         Ok(match self.need {
             Need::Snapshot => SNAPSHOT_PATIENCE,
             Need::Keys if is_outdated && has_peers => NEWER_SNAPSHOT_PATIENCE,
@@ -324,9 +324,9 @@ impl<'a> KeyRequests<'a> {
         }
         // One peer may lie. A node without a ledger was never accepted, and may know only one address.
         let removals = self.errors.iter().filter(|(_, error)| matches!(error, ProvisionError::Removed));
-        let claimants = removals.map(|(peer, _)| *peer).collect();
-        let configured = self.config.peers.keys().copied().collect();
-        if confirm_removal(&claimants, &configured, &self.listed().listed_nodes()) {
+        let claimants: BTreeSet<_> = removals.map(|(peer, _)| *peer).collect();
+        let others = self.other_peers();
+        if confirm_removal(&(&claimants & &others), &others, &self.listed().listed_nodes()) {
             return Err(Failure::new(ProvisionError::Removed, key_replaced_hint(self.dir)).with_exit(REMOVED));
         }
         Ok(None)
@@ -361,12 +361,15 @@ impl<'a> KeyRequests<'a> {
         self.slots[0].is_next || !self.nodes[0].is_listed()
     }
 
+    /// Only the ledger says here which slot is the node's own. A liar may have put that of an honest witness into `slot.crt`.
+    fn other_peers(&self) -> BTreeSet<NodeId> {
+        self.config.other_peers(self.listed().slot_in_ledger()).into_keys().collect()
+    }
+
     fn witnesses(&self) -> Witnesses {
-        let others_among = |peers: &BTreeMap<NodeId, String>| -> BTreeSet<NodeId> {
-            peers.iter().filter(|(_, address)| **address != self.config.peer_address).map(|(peer, _)| *peer).collect()
-        };
-        let asked = others_among(&self.config.peers);
-        let reported = &asked - &others_among(&self.configured_peers);
+        let asked = self.other_peers();
+        let reported: BTreeSet<_> =
+            asked.iter().copied().filter(|peer| !self.configured_peers.contains_key(peer)).collect();
         let listed = self.listed().listed_nodes();
         if self.listed().is_listed() || self.slots[0].replaces.is_some_and(|slot| listed.contains(&slot)) {
             return Witnesses { known: listed, asked, reported };
@@ -471,7 +474,7 @@ mod tests {
 
     use super::*;
     use crate::clock::now;
-    use crate::testing::made_for_test;
+    use crate::testing::{list_under_public_address, made_for_test};
     use crate::{ledger_files, platform};
 
     async fn request_keys(dir: &NodeDir) -> Result<Provision, Failure> {
@@ -542,6 +545,18 @@ mod tests {
         requests.acceptances.note_refusal(NodeId(2));
         assert_eq!([3, 4].map(|peer| requests.is_confirmed(NodeId(peer), 0, &provision)), [false, true]);
         assert!(requests.granted(0, provision).recheck_with.is_some());
+    }
+
+    #[test]
+    fn a_node_is_not_its_own_witness() {
+        let net = made_for_test(2);
+        let dir = NodeDir::new(net.path().join("node-1"));
+        list_under_public_address(&dir);
+        let platform = Arc::new(platform::of_node(&dir).unwrap());
+        let slots = SlotKey::read_all(&dir, &platform).unwrap();
+        let host = Host::open(NodeConfig { peer_address: "127.0.0.1:0".into(), ..load(&dir).unwrap() }).unwrap();
+        let requests = KeyRequests::new(&dir, &slots, &host, &platform).unwrap();
+        assert_eq!(requests.witnesses().asked, BTreeSet::from([NodeId(2)]));
     }
 
     /// Answers each request with the TLS alert `certificate_revoked`, as if members had removed the node.

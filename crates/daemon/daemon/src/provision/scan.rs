@@ -54,11 +54,11 @@ impl Scanner {
         let files = self.repairer.files();
         let mut due = files.take_suspects();
         if self.scan_at <= Instant::now() {
-            let (file, next) = files.local_file(self.position);
-            due.extend(file);
-            self.position = next;
-            // An archived file has cost nothing, so the next one follows at once.
-            self.scan_at = Instant::now() + if file.is_some() { SCAN_INTERVAL } else { Duration::ZERO };
+            if let Some((file, next)) = files.local_file(self.position) {
+                due.push(file);
+                self.position = next;
+            }
+            self.scan_at = Instant::now() + SCAN_INTERVAL;
         }
         due
     }

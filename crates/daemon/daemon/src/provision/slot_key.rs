@@ -53,7 +53,7 @@ impl SlotKey {
                 keys.push(current);
             }
         } else {
-            keys[0].replaces = certified_slot(dir);
+            keys[0].replaces = NodeDir::new(dir).slot();
         }
         Ok(keys)
     }
@@ -108,12 +108,6 @@ impl SlotKey {
         };
         slots.iter().map(lock).collect()
     }
-}
-
-/// The slot that `slot.crt` names; `None` for a node that has never had one.
-pub fn certified_slot(dir: &Path) -> Option<NodeId> {
-    let certificate = read_certificate(&dir.join(SLOT_CERTIFICATE), CREATE).ok()?;
-    slot_of(certificate.der()).ok()
 }
 
 /// Held while a thread reads or replaces the files of the keys. A node may fetch records while it installs its next key.

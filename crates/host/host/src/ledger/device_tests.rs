@@ -434,6 +434,12 @@ fn a_gap_is_filled_across_restarts_and_closes_only_at_the_end() {
         reader.starting_at(LogIndex(1)).unwrap().map(|record| record.map(drop)).collect::<Vec<_>>()
     };
     assert!(matches!(read(ledger.reader())[..], [Ok(()), Err(LedgerError::OlderRecordsMissing { end: LogIndex(6) })]));
+    // Reads open the device by its name, and writes do not. Neither a failed read nor giving up may cost a readable file.
+    let moved = disk.folder.path().join("moved");
+    fs::rename(&disk.path, &moved).unwrap();
+    assert!(matches!(ledger.gap().unwrap().writer(Some(0)), Err(LedgerError::Io { .. })));
+    fs::rename(&moved, &disk.path).unwrap();
+    ledger.gap().unwrap().discard_unreadable().unwrap();
     let mut writer = ledger.gap().unwrap().writer(Some(0)).unwrap();
     assert_eq!(read(writer.reader()).len(), 3);
     writer.write(&large(2, 5, 1)).unwrap();

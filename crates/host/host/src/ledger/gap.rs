@@ -28,7 +28,7 @@ use synod_types::{Digest, LogIndex, Seqno};
 
 use super::chunk_file::ChunkFile;
 use super::older_objects::OlderObjects;
-use super::older_slots::OlderSlots;
+use super::older_slots::{OlderSlots, records_in};
 use super::open::chunk_paths;
 use super::slots::Slots;
 use super::{Ledger, LedgerError, RecordReader, Storage, doing, file_system_space, index_file};
@@ -142,7 +142,7 @@ impl Gap {
     /// Continues with the records that have arrived before. They leave twice `reserve_mib` free. Once a node has used a bucket, they go there.
     ///
     /// # Errors
-    /// If the directory is not writable.
+    /// If the directory is not writable, or these records are unreadable. They stay, because the cause may pass.
     pub fn writer(&self, reserve_mib: Option<u64>) -> Result<GapWriter, LedgerError> {
         if self.archive.is_begun() {
             return self.writer_of_objects();
@@ -163,11 +163,32 @@ impl Gap {
         }
         let open = || Ledger::open(&path, self.network, self.fsync);
         let older = open().or_else(|error| match error {
-            LedgerError::DirectoryInUse { .. } | LedgerError::SyncFailed { .. } => Err(error),
+            LedgerError::DirectoryInUse { .. } | LedgerError::SyncFailed { .. } | LedgerError::Io { .. } => Err(error),
             // Other nodes have these records.
-            _ => fs::remove_dir_all(&path).map_err(doing("remove", &path)).and_then(|()| open()),
+            _ => {
+                tracing::warn!(%error, "discarding older records that are damaged");
+                fs::remove_dir_all(&path).map_err(doing("remove", &path))?;
+                open()
+            }
         })?;
         Ok(GapWriter { gap: self.clone(), older: Older::Directory(Box::new(older)), reserve_mib })
+    }
+
+    /// Gives up the records that keep a [writer](Self::writer) from opening: on a device the unreadable files, and in a directory all.
+    ///
+    /// # Errors
+    /// If the disk is not writable.
+    pub fn discard_unreadable(&self) -> Result<(), LedgerError> {
+        let Some(slots) = &self.slots else {
+            let path = self.directory.join(OLDER);
+            return if path.exists() { fs::remove_dir_all(&path).map_err(doing("remove", &path)) } else { Ok(()) };
+        };
+        for (_, place) in slots.older_chunks() {
+            if records_in(&place).is_err() {
+                slots.remove_older(&place).map_err(doing("write to", &self.directory))?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -36,7 +36,8 @@ pub struct OlderSlots {
 }
 
 impl OlderSlots {
-    /// Continues after the files of the `gap` that have arrived before.
+    /// Continues after the files of the `gap` that have arrived before. Removes a damaged one and all later ones, but fails for an
+    /// unreadable one.
     pub fn open(
         slots: Arc<Slots>,
         network: Digest,
@@ -45,12 +46,20 @@ impl OlderSlots {
     ) -> Result<Self, LedgerError> {
         let path = slots.place(0).path;
         let Range { start: mut next_index, end } = gap;
-        for (first_index, place) in slots.older_chunks() {
-            match records_in(&place).last().filter(|_| first_index == next_index) {
-                Some(last) => next_index = last.index.next(),
-                // Other nodes have these records.
-                None => slots.remove_older(&place).map_err(doing("write to", &path))?,
-            }
+        let mut files = slots.older_chunks().into_iter().peekable();
+        while let Some((first_index, place)) = files.peek()
+            && *first_index == next_index
+            && let Some(last) = records_in(place)?.pop()
+        {
+            next_index = last.index.next();
+            files.next();
+        }
+        if files.peek().is_some() {
+            tracing::warn!(from = %next_index, "discarding older records that are damaged, or follow a missing file");
+        }
+        // Other nodes have these records.
+        for (_, place) in files {
+            slots.remove_older(&place).map_err(doing("write to", &path))?;
         }
         Ok(Self { slots, path, network, end, reserve_mib, next_index, pending: Vec::new(), pending_bytes: 0 })
     }
@@ -102,7 +111,7 @@ impl OlderSlots {
         while self.pending.first().is_none_or(|first| first.index > from)
             && let Some((_, place)) = files.pop()
         {
-            self.pending = records_in(&place);
+            self.pending = records_in(&place)?;
             self.slots.remove_older(&place).map_err(doing("write to", &self.path))?;
         }
         self.pending.retain(|record| record.index < from);
@@ -145,7 +154,8 @@ pub(super) fn find_gap(slots: &Slots, archive: &Archive) -> Option<LogIndex> {
 
 fn find_gap_of_new_node(slots: &Slots) -> Option<Range<LogIndex>> {
     let (end, _) = slots.chunks().find(|(first_index, _)| *first_index > LogIndex(1))?;
-    let next_index = |place: &Place| records_in(place).last().map(|last| last.index.next());
+    // An unreadable file must not stop a start, because other nodes have its records.
+    let next_index = |place: &Place| records_in(place).ok()?.last().map(|last| last.index.next());
     let mut older = slots.older_chunks();
     older.retain(|(first_index, _)| *first_index < end);
     if let Some(((LogIndex(1), _), (_, last))) = older.first().zip(older.last())
@@ -157,10 +167,10 @@ fn find_gap_of_new_node(slots: &Slots) -> Option<Range<LogIndex>> {
     (end > START && next_index(&first) == Some(START)).then_some(LogIndex(1)..end)
 }
 
-/// The records of a file; none if it is damaged or unreadable. That must not stop a start, because other nodes have them.
-pub(super) fn records_in(place: &Place) -> Vec<LogRecord> {
-    let Ok(Ok(scan)) = read_used(place).map(Scan::new) else { return Vec::new() };
-    scan.map(|placed| placed.map(|placed| placed.record)).collect::<Result<_, _>>().unwrap_or_default()
+/// The records of a file; none if it is damaged.
+pub(super) fn records_in(place: &Place) -> Result<Vec<LogRecord>, LedgerError> {
+    let Ok(scan) = Scan::new(read_used(place)?) else { return Ok(Vec::new()) };
+    Ok(scan.map(|placed| placed.map(|placed| placed.record)).collect::<Result<_, _>>().unwrap_or_default())
 }
 
 fn size(record: &LogRecord) -> usize {

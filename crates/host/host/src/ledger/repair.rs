@@ -131,14 +131,18 @@ impl LedgerFiles {
         })
     }
 
-    /// The file at `position` modulo the number of files, unless it is archived. Also returns the next position.
-    pub fn local_file(&self, position: usize) -> (Option<LogIndex>, usize) {
-        let listing = self.listing.lock();
-        let Some(position) = position.checked_rem(listing.files.len()) else { return (None, 0) };
-        let file = listing.files[position].clone();
-        drop(listing);
-        let is_local = !file.place.is_archived();
-        (is_local.then_some(file.first_index), position + 1)
+    /// The first file that is not archived, in a circle from `position` on. Also returns the position after it.
+    pub fn local_file(&self, position: usize) -> Option<(LogIndex, usize)> {
+        let count = self.listing.lock().files.len();
+        let start = position.checked_rem(count)?;
+        for position in (start..count).chain(0..start) {
+            // The lock is free while the disk answers.
+            let file = self.listing.lock().files.get(position)?.clone();
+            if !file.place.is_archived() {
+                return Some((file.first_index, position + 1));
+            }
+        }
+        None
     }
 
     /// The files in which a read of the node has failed since the last call.

@@ -106,7 +106,8 @@ impl Slots {
         if own_slot.is_none() && !is_start_deleted {
             // A crash has come between the two steps that close the gap, unless a header is damaged.
             let last = self.chunks().filter(|(first_index, _)| *first_index < end).last();
-            if last.and_then(|(_, place)| records_in(&place).pop()).is_none_or(|last| last.index.next() != end) {
+            let records = last.map_or(Ok(Vec::new()), |(_, place)| records_in(&place)).map_err(io::Error::other)?;
+            if records.last().is_none_or(|last| last.index.next() != end) {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "the file before the gap is damaged"));
             }
             return if access == Access::Write { self.unmark_gap() } else { Ok(()) };

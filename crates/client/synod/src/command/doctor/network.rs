@@ -7,8 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod_client::{Client, ClientOptions, Network, NodeStatus, now};
 use synod_crypto::Certificate;
-use synod_crypto::slot::slot_of;
-use synod_daemon::node_dir::{NodeDir, SLOT_CERTIFICATE};
+use synod_daemon::node_dir::NodeDir;
 use synod_daemon::rehearsal::host_failure;
 use synod_host::{NodeConfig, dial, rehearsal};
 use synod_types::NodeId;
@@ -52,8 +51,7 @@ pub(super) async fn ports(config: &NodeConfig, is_running: bool) -> Vec<Finding>
 
 /// Whether something listens at the address of each peer.
 pub(super) async fn peers(dir: &NodeDir, config: &NodeConfig) -> Vec<Finding> {
-    let own = own_slot(dir);
-    let others = config.peers.iter().filter(|(slot, address)| Some(**slot) != own && **address != config.peer_address);
+    let others = config.other_peers(dir.slot());
     let check = async |(slot, address): (&NodeId, &String)| match connect(address).await {
         Ok(()) => Finding::ok("peers", format!("node {slot} at {address} accepts connections")),
         Err(error) => {
@@ -65,7 +63,7 @@ pub(super) async fn peers(dir: &NodeDir, config: &NodeConfig) -> Vec<Finding> {
             Finding::new("peers", Outcome::Failed, format!("node {slot} at {address}: {error}"), hint)
         }
     };
-    let mut findings = join_all(others.map(check)).await;
+    let mut findings = join_all(others.iter().map(check)).await;
     if findings.is_empty() {
         findings.push(Finding::new(
             "peers",
@@ -104,7 +102,7 @@ pub(super) async fn running_nodes(
         &chain,
         "issue a new one with synod identity new --issuer; for the CA, see synod identity renew",
     )];
-    let own = node.and_then(|(dir, _)| own_slot(dir));
+    let own = node.and_then(|(dir, _)| dir.slot());
     let (of_this_machine, of_nodes) = tokio::join!(clock(&client, own), super::clocks::of_nodes(&client, own));
     findings.push(of_this_machine);
     findings.extend(of_nodes);
@@ -227,11 +225,6 @@ async fn clock(client: &Client, own: Option<NodeId>) -> Finding {
 
 async fn connect(address: &str) -> io::Result<()> {
     timeout(RESPONSE_TIME_MAX, dial(address)).await?.map(drop)
-}
-
-/// `None` before the node has got the keys once.
-pub(super) fn own_slot(dir: &NodeDir) -> Option<NodeId> {
-    slot_of(synod_files::certificate(&dir.join(SLOT_CERTIFICATE)).ok()?.der()).ok()
 }
 
 /// How long `synod doctor` waits for a node.

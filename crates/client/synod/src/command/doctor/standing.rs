@@ -44,7 +44,7 @@ pub(super) async fn ask(
         Ok(Err(GovernanceError::Refused(refusal))) if refusal.code == "NotAuthorized" => {
             let hint = "unless members have yet to admit you, they have removed your organisation or replaced its CA; \
                         then use an identity of the new CA";
-            let is_new = super::network::own_slot(dir).is_none();
+            let is_new = dir.slot().is_none();
             let outcome = if is_new { Outcome::Warning } else { Outcome::Failed };
             return only(Finding::new("access", outcome, format!("the nodes refuse this identity: {refusal}"), hint));
         }
@@ -67,7 +67,7 @@ pub(super) async fn ask(
 
 fn membership(dir: &NodeDir, keys: Keys, constitution: &Constitution) -> Standing {
     let is_listed = |key: ActorId| constitution.nodes.values().any(|node| sha256(&[&node.public_key]).0 == key.0);
-    let slot = super::network::own_slot(dir);
+    let slot = dir.slot();
     let finding = |outcome, message: &str, hint: &str| Finding::new("membership", outcome, message, hint);
     let (finding, awaits_vote) = match (keys.current.map(is_listed), keys.next.map(is_listed)) {
         (None, None) => return Standing::default(),
@@ -100,7 +100,7 @@ fn membership(dir: &NodeDir, keys: Keys, constitution: &Constitution) -> Standin
 /// A node runs with a certificate of a retired CA. But it cannot renew its key, which an upgrade may need.
 fn platform_issuer(dir: &NodeDir, keys: Keys, constitution: &Constitution) -> Option<Finding> {
     // Other keys are in a VM, and the CA of a new organisation is not listed yet.
-    let slot = super::network::own_slot(dir).filter(|_| keys.current.or(keys.next).is_some())?;
+    let slot = dir.slot().filter(|_| keys.current.or(keys.next).is_some())?;
     constitution.nodes.get(&slot)?;
     // A platform whose vendor vouches for the node has no such file.
     let certificates = synod_files::chain(&platform::key_file(dir).ok()?.with_extension("crt")).ok()?;

@@ -145,6 +145,30 @@ fn older_records_leave_the_reserve_free_and_damaged_ones_are_dropped() {
 }
 
 #[test]
+fn unreadable_older_records_stay_until_they_are_given_up() {
+    let directory = TempDir::new().unwrap();
+    let ledger = joined(&directory);
+    let gap = ledger.gap().unwrap();
+    writer(&ledger).write(&append(1..30)).unwrap();
+    let file = directory.path().join(OLDER).join(file_name(LogIndex(1)));
+    let content = fs::read(&file).unwrap();
+    let make_unreadable = || {
+        fs::remove_file(&file).unwrap();
+        fs::create_dir(&file).unwrap();
+        assert!(matches!(gap.writer(Some(0)), Err(LedgerError::Io { .. })));
+    };
+
+    make_unreadable();
+    fs::remove_dir(&file).unwrap();
+    fs::write(&file, content).unwrap();
+    assert_eq!(writer(&ledger).older().next_index(), Some(LogIndex(30)));
+
+    make_unreadable();
+    gap.discard_unreadable().unwrap();
+    assert_eq!(writer(&ledger).older().next_index(), None);
+}
+
+#[test]
 fn an_outline_is_the_same_with_and_without_stored_indexes() {
     let directory = TempDir::new().unwrap();
     let mut ledger = open(&directory);

@@ -169,13 +169,21 @@ fn a_ledger_that_cannot_be_opened_is_repaired() {
 }
 
 #[test]
-fn the_scan_passes_all_files_in_a_circle() {
+fn the_scan_passes_all_local_files_in_a_circle() {
     let world = World::new();
     let mut position = usize::MAX - 2;
-    let visited = [(); 4].map(|()| {
-        let (file, next) = world.files.local_file(position);
+    let mut visit = |()| {
+        let (file, next) = world.files.local_file(position).unwrap();
         position = next;
-        file.unwrap().0
-    });
-    assert_eq!(visited, [4, 7, 1, 4]);
+        file.0
+    };
+    assert_eq!([(); 4].map(&mut visit), [4, 7, 1, 4]);
+
+    let archive = tempfile::tempdir().unwrap();
+    for file in [LogIndex(1), SECOND] {
+        let archived = archive.path().join(file_name(file));
+        fs::rename(world.path(file), &archived).unwrap();
+        std::os::unix::fs::symlink(archived, world.path(file)).unwrap();
+    }
+    assert_eq!([(); 2].map(&mut visit), [7, 7]);
 }
