@@ -45,6 +45,15 @@ pub struct NodeStatus {
     /// The machines whose system clocks the node finds wrong: its own, or those of connected peers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub wrong_clocks: Vec<WrongClock>,
+    /// The files of its ledger in which the node has found damage since its start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged_files: Vec<DamagedFile>,
+    /// `None` for a release whose worker is not a separate process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worker: Option<NodeWorker>,
+    /// The protocol in force, and those that nodes know.
+    #[serde(default)]
+    pub protocol: NodeProtocol,
     /// Whether the free memory is below the operator's reserve.
     #[serde(default)]
     pub memory_low: bool,

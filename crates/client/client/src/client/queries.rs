@@ -9,10 +9,7 @@ use synod_types::{NodeId, Seqno, TxId};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Client, PAUSE_FIRST};
-use crate::{
-    ClientError, DamagedFile, LinkError, NodeProtocol, NodeStatus, NodeWorker, Outcome, Request, Response, StateUsage,
-    WrongClock,
-};
+use crate::{ClientError, LinkError, NodeProtocol, NodeStatus, Outcome, Request, Response, StateUsage};
 
 impl Client {
     /// The status of each node, in the order of the network file.
@@ -42,15 +39,6 @@ impl Client {
         status(&self.send_to(node, &Request::get("/node/status")).await?)
     }
 
-    /// The status of one node, and the protocols that it knows.
-    ///
-    /// # Errors
-    /// If the node does not respond, or refuses.
-    pub async fn status_and_protocol(&self, node: NodeId) -> Result<(NodeStatus, NodeProtocol), LinkError> {
-        let response = self.send_to(node, &Request::get("/node/status")).await?;
-        Ok((status(&response)?, protocol(&response)))
-    }
-
     /// What any node reports about protocols.
     ///
     /// # Errors
@@ -77,45 +65,6 @@ impl Client {
             _ => Err(LinkError::MalformedResponse("a refusal instead of the key for credentials")),
         };
         key.map(Some).map_err(|source| ClientError::NoNodeAnswered { within: Duration::ZERO, node, source })
-    }
-
-    /// What one node reports about its worker. `None` for a release whose worker is not a separate process.
-    ///
-    /// # Errors
-    /// If the node does not respond, or refuses.
-    pub async fn worker(&self, node: NodeId) -> Result<Option<NodeWorker>, LinkError> {
-        #[derive(Deserialize)]
-        struct Status {
-            worker: Option<NodeWorker>,
-        }
-        let response = self.send_to(node, &Request::get("/node/status")).await?;
-        status(&response)?;
-        Ok(serde_json::from_slice(&response.body).ok().and_then(|status: Status| status.worker))
-    }
-
-    /// The files of its ledger in which one node has found damage since its start.
-    ///
-    /// # Errors
-    /// If the node does not respond, or refuses.
-    pub async fn damaged_files(&self, node: NodeId) -> Result<Vec<DamagedFile>, LinkError> {
-        #[derive(Deserialize)]
-        struct Status {
-            #[serde(default)]
-            damaged_files: Vec<DamagedFile>,
-        }
-        let response = self.send_to(node, &Request::get("/node/status")).await?;
-        status(&response)?;
-        let shown: Status =
-            serde_json::from_slice(&response.body).map_err(|_| LinkError::MalformedResponse("a malformed status"))?;
-        Ok(shown.damaged_files)
-    }
-
-    /// The nodes whose clocks `node` finds wrong. A node of release 0.2.0 or earlier names none.
-    ///
-    /// # Errors
-    /// If the node does not respond, or refuses.
-    pub async fn wrong_clocks(&self, node: NodeId) -> Result<Vec<WrongClock>, LinkError> {
-        Ok(self.status(node).await?.wrong_clocks)
     }
 
     /// The application state that the client's actor uses; for a member, that of all actors.

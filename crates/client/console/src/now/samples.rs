@@ -29,14 +29,14 @@ struct Total {
 impl Sample {
     pub async fn take(client: &Client) -> Self {
         let status = async |node| {
-            let status =
-                timeout(RESPONSE_TIME_MAX, client.status_and_protocol(node)).await.unwrap_or(Err(LinkError::TimedOut));
+            let status = timeout(RESPONSE_TIME_MAX, client.status(node)).await.unwrap_or(Err(LinkError::TimedOut));
             (node, status.map_err(|error| error.to_string()))
         };
         let at = Instant::now();
         let statuses = join_all(client.nodes().into_iter().map(|node| status(node.id))).await;
-        let protocols = statuses.iter().filter_map(|(node, answer)| Some((*node, answer.as_ref().ok()?.1))).collect();
-        let statuses = statuses.into_iter().map(|(node, answer)| (node, answer.map(|(status, _)| status))).collect();
+        let protocols =
+            statuses.iter().filter_map(|(node, answer)| Some((*node, answer.as_ref().ok()?.protocol))).collect();
+        let statuses = statuses.into_iter().collect();
         let mut sample = Self { at, statuses, protocols, replication: None };
         if let Some((leader, _)) = sample.leader()
             && let Ok(Ok(metrics)) =

@@ -136,9 +136,9 @@ impl NodeLine {
             archive_failing: None,
             memory_low: answer.map(|status| status.memory_low),
             growth: answer.and_then(|status| status.growth),
-            protocol: None,
-            worker: None,
-            damaged_files: Vec::new(),
+            protocol: answer.map(|status| status.protocol),
+            worker: answer.and_then(|status| status.worker),
+            damaged_files: answer.map(|status| status.damaged_files.clone()).unwrap_or_default(),
             links: answer.map(|status| status.links.clone()).unwrap_or_default(),
             missing_records: answer.and_then(|status| status.missing_records),
             cosigners: answer.and_then(|status| status.cosigners.clone()),
@@ -232,14 +232,8 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     let mut nodes = ask(&client).await;
     nodes.certificates.extend(leaf);
     for node in nodes.nodes.iter_mut().filter(|node| node.role.is_some()) {
-        node.protocol = client.status_and_protocol(NodeId(node.id)).await.ok().map(|(_, protocol)| protocol);
-        node.worker = client.worker(NodeId(node.id)).await.ok().flatten();
-        node.damaged_files = client.damaged_files(NodeId(node.id)).await.unwrap_or_default();
         node.archive_failing = metrics::is_archive_failing(&client, NodeId(node.id)).await;
     }
-    let responding: Vec<_> =
-        nodes.nodes.iter().filter(|node| node.role.is_some()).map(|node| NodeId(node.id)).collect();
-    nodes.wrong_clocks = clocks::ask(&client, &responding).await;
     nodes.state = usage(&client, &nodes).await;
     let constitution = nodes.add_keys_and_margins(&client).await;
     if json {
@@ -273,7 +267,9 @@ pub async fn status(args: NetworkArgs, json: bool) -> Result<ExitCode, Failure> 
     if let Some(constitution) = &constitution {
         warn_of_omitted_voters(&nodes, constitution);
         warn_of_culprits(&client, constitution).await;
-        warn_of_refused_settings(&client).await;
+    }
+    if let Some(status) = nodes.most_recent().and_then(|node| nodes.statuses()[&node]) {
+        print_refused_settings(status);
     }
     if let Some(warning) = nodes.state.as_ref().and_then(quota_warning) {
         eprintln!("{warning}");
@@ -365,6 +361,7 @@ pub async fn ask(client: &Client) -> Nodes {
     let retention = latest.and_then(|status| status.retention.clone());
     let hybrid_keys =
         latest.map(|latest| Protection::of(latest, statuses.iter().filter_map(|(_, status)| status.as_ref().ok())));
+    let wrong_clocks = clocks::wrong_by(&statuses);
     let nodes = entries.iter().zip(statuses).map(|(entry, (_, status))| NodeLine::new(entry, status)).collect();
     Nodes {
         nodes,
@@ -375,7 +372,7 @@ pub async fn ask(client: &Client) -> Nodes {
         margins: None,
         pause,
         retention,
-        wrong_clocks: Vec::new(),
+        wrong_clocks,
         refusal,
     }
 }
@@ -385,7 +382,11 @@ pub async fn warn_of_refused_settings(client: &Client) {
     // One node is enough, and a silent one must not delay the command.
     let Ok(response) = client.send(Request::get("/node/status")).await else { return };
     let Ok(status) = serde_json::from_slice::<NodeStatus>(&response.body) else { return };
-    for SettingsRefused { adapter, reason } in status.settings_refused {
+    print_refused_settings(&status);
+}
+
+fn print_refused_settings(status: &NodeStatus) {
+    for SettingsRefused { adapter, reason } in &status.settings_refused {
         eprintln!(
             "warning: the settings of {adapter:?} in the constitution are not in force, because the adapter has refused them: {reason:?}"
         );

@@ -2,17 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::join_all;
-use synod_client::{Client, WrongClock};
+use synod_client::{LinkError, NodeStatus, WrongClock};
 use synod_types::NodeId;
 
 /// What to do about a wrong clock.
 pub const HINT: &str = "synchronise the clock of that machine, such as with chrony; the node needs no restart";
 
-/// Asks these `nodes` which clocks are wrong.
-pub async fn ask(client: &Client, nodes: &[NodeId]) -> Vec<WrongClock> {
-    let report = async |node: &NodeId| Some((*node, client.wrong_clocks(*node).await.ok()?));
-    let reports: Vec<_> = join_all(nodes.iter().map(report)).await.into_iter().flatten().collect();
+/// The clocks that are wrong by the `statuses` of those nodes that have responded.
+pub fn wrong_by(statuses: &[(NodeId, Result<NodeStatus, LinkError>)]) -> Vec<WrongClock> {
+    let answers = statuses.iter().filter_map(|(node, status)| Some((*node, status.as_ref().ok()?)));
+    let reports: Vec<_> = answers.map(|(node, status)| (node, status.wrong_clocks.clone())).collect();
     confirmed(&reports)
 }
 

@@ -1,6 +1,15 @@
+use serde_json::{Value, json};
+
 use super::*;
 
-fn line(role: Option<&str>) -> NodeLine {
+/// A status with the fields that every node sends, and these `others`.
+fn status(role: &str, others: &Value) -> NodeStatus {
+    let mut status = json!({"id": 2, "role": role, "view": 3, "last": "3.9", "committed": "3.8"});
+    status.as_object_mut().unwrap().extend(others.as_object().unwrap().clone());
+    serde_json::from_value(status).unwrap()
+}
+
+fn line_of(status: Result<NodeStatus, LinkError>) -> NodeLine {
     let entry = NodeEntry {
         is_encapsulated: false,
         id: NodeId(2),
@@ -8,34 +17,11 @@ fn line(role: Option<&str>) -> NodeLine {
         address: "127.0.0.1:7".parse().unwrap(),
         dir: None,
     };
-    let status = role.map(|role| NodeStatus {
-        id: 2,
-        role: role.into(),
-        view: 3,
-        leader: None,
-        last: "3.9".into(),
-        committed: "3.8".into(),
-        epoch: 1,
-        disk_low: true,
-        memory_low: false,
-        disk_stalled: false,
-        stalled_files: Vec::new(),
-        wrong_clocks: Vec::new(),
-        pause: None,
-        growth: None,
-        certificates_expiring: Vec::new(),
-        settings_refused: Vec::new(),
-        links: Vec::new(),
-        missing_records: None,
-        voters: Vec::new(),
-        cosigners: None,
-        sign_for: None,
-        retention: None,
-        protected_from: None,
-        encryption_keys_missing: Vec::new(),
-        decryption_key_lost: false,
-    });
-    NodeLine::new(&entry, status.ok_or(LinkError::TimedOut))
+    NodeLine::new(&entry, status)
+}
+
+fn line(role: Option<&str>) -> NodeLine {
+    line_of(role.map(|role| status(role, &json!({"disk_low": true}))).ok_or(LinkError::TimedOut))
 }
 
 fn nodes(nodes: Vec<NodeLine>) -> Nodes {
@@ -55,6 +41,19 @@ fn nodes(nodes: Vec<NodeLine>) -> Nodes {
 
 fn expiring(holder: &str, name: &str, expires: u64) -> CertificateExpiring {
     CertificateExpiring { holder: holder.into(), name: name.into(), expires }
+}
+
+#[test]
+fn the_answer_with_the_role_also_shows_the_faults() {
+    let faults = json!({
+        "damaged_files": [{"name": "a.chunk", "repaired": false}],
+        "worker": {"running": false, "stalled": true, "seccomp": true, "landlock": true, "restarts": 2},
+        "protocol": {"in_force": 6, "known": 8, "known_by_all": 7},
+    });
+    let shown = json!(line_of(Ok(status("follower", &faults))));
+    for field in ["damaged_files", "worker", "protocol"] {
+        assert_eq!(shown[field], faults[field]);
+    }
 }
 
 #[test]
@@ -85,34 +84,7 @@ fn certificates_are_shown_with_their_remaining_days() {
 #[test]
 fn certificates_come_from_the_most_advanced_node() {
     let status = |committed: &str, told: Vec<CertificateExpiring>| {
-        let status = NodeStatus {
-            id: 1,
-            role: "follower".into(),
-            view: 2,
-            leader: None,
-            last: committed.into(),
-            committed: committed.into(),
-            epoch: 1,
-            disk_low: false,
-            memory_low: false,
-            disk_stalled: false,
-            stalled_files: Vec::new(),
-            wrong_clocks: Vec::new(),
-            pause: None,
-            growth: None,
-            certificates_expiring: told,
-            settings_refused: Vec::new(),
-            links: Vec::new(),
-            missing_records: None,
-            voters: Vec::new(),
-            cosigners: None,
-            sign_for: None,
-            retention: None,
-            protected_from: None,
-            encryption_keys_missing: Vec::new(),
-            decryption_key_lost: false,
-        };
-        (NodeId(1), Ok(status))
+        (NodeId(1), Ok(status("follower", &json!({"committed": committed, "certificates_expiring": told}))))
     };
     let lagging = vec![expiring("member", "North", 5)];
     let answers = [
@@ -128,7 +100,7 @@ fn the_json_has_exactly_the_documented_fields() {
     let json = |line| serde_json::to_string(&nodes(vec![line])).unwrap();
     assert_eq!(
         json(line(Some("leader"))),
-        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"archive_failing":null,"memory_low":false,"growth":null,"protocol":null,"worker":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
+        r#"{"nodes":[{"id":2,"url":"https://127.0.0.1:7","pid":null,"role":"leader","view":3,"last":"3.9","committed":"3.8","disk_low":true,"archive_failing":null,"memory_low":false,"growth":null,"protocol":{"in_force":1,"known":1,"known_by_all":1},"worker":null,"dir":null,"problem":null}],"state":null,"certificates":[],"keys":null,"hybrid_keys":null}"#
     );
     assert_eq!(
         json(line(None)),
