@@ -82,7 +82,7 @@ pub struct SandboxArgs {
     #[arg(long, value_name = "FILE", requires = "identity", conflicts_with_all = ["validators", "replicas", "members", "participants", "admin", "policy", "cosigned", "signed_requests"])]
     pub constitution: Option<PathBuf>,
     /// Authenticate the gateway and other commands as PATH.crt with the key PATH.key, of a member or participant. The
-    /// network file stores the setting; choose another identity if members remove that actor.
+    /// network file keeps it once nodes accept it; choose another identity if members remove that actor.
     #[arg(long, value_name = "PATH")]
     pub identity: Option<PathBuf>,
     /// The network's directory: keys, certificates, ledgers. An existing network in it is resumed, unless an option
@@ -101,7 +101,7 @@ pub struct SandboxArgs {
     #[arg(long, value_name = "PORT")]
     pub rpc_port: Option<u16>,
     /// Allow web pages of this origin, such as https://remix.ethereum.org; * allows all. Default: pages on localhost, or none with
-    /// --identity.
+    /// an --identity that the sandbox has not generated.
     #[arg(long, value_name = "ORIGIN", value_parser = Origins::parse)]
     pub allow_origin: Option<Origins>,
     /// For test suites of contracts: serve the Ethereum URL from a chain in memory, beside the ledger.

@@ -21,6 +21,7 @@ pub mod development_url;
 pub mod genesis;
 mod ports;
 
+use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
 
@@ -55,8 +56,9 @@ impl NetworkDir {
     /// Creates the directory if it does not exist, and locks it.
     ///
     /// # Errors
-    /// If another sandbox uses it, or it is not writable.
+    /// If another sandbox uses it, it is a part of another network, or it is not writable.
     pub fn lock(path: &Path) -> Result<Self, Failure> {
+        check_outside_networks(path)?;
         let refused = |error| write_failure(format!("cannot write to {}", path.display()), &error);
         fs::create_dir_all(path).map_err(refused)?;
         let lock = OpenOptions::new().create(true).append(true).open(path.join("lock")).map_err(refused)?;
@@ -171,9 +173,14 @@ impl NetworkDir {
         let mut lines: Vec<_> = lines.collect();
         lines.extend(self.remote_lines(nodes));
         let identity = identity.or_else(|| Some(self.earlier()?.identity)).unwrap_or_else(|| self.made_identity());
+        let identity = self.as_generated(&identity).unwrap_or(identity);
         let file =
             NetworkFile { service_certificate: SERVICE_CERTIFICATE.into(), identity, nodes: lines, encapsulate: false };
-        let text = serde_json::to_string_pretty(&file).expect("paths of ours are text");
+        self.store(&file)
+    }
+
+    fn store(&self, file: &NetworkFile) -> Result<(), Failure> {
+        let text = serde_json::to_string_pretty(file).expect("paths of ours are text");
         Ok(write(&self.network_file(), text.as_bytes(), Access::Public)?)
     }
 
@@ -182,7 +189,36 @@ impl NetworkDir {
         synod_files::json(&self.network_file(), synod_files::SMALL_FILE_BYTES_MAX).ok()
     }
 
-    /// Whether clients use a generated key, not one from `--identity`.
+    /// The identity in the network file.
+    pub fn identity(&self) -> Option<IdentityFiles> {
+        Some(self.earlier()?.identity)
+    }
+
+    /// Replaces the identity in the network file.
+    ///
+    /// # Errors
+    /// If that file is unusable, or not writable.
+    pub fn set_identity(&self, identity: IdentityFiles) -> Result<(), Failure> {
+        let file: NetworkFile = synod_files::json(&self.network_file(), synod_files::SMALL_FILE_BYTES_MAX)?;
+        self.store(&NetworkFile { identity, ..file })
+    }
+
+    /// The relative paths of `identity`, if the sandbox has generated it.
+    fn as_generated(&self, identity: &IdentityFiles) -> Option<IdentityFiles> {
+        // Beside a network from a constitution file, folders with the same names have the user's own keys.
+        if !self.path.join(ACCOUNTS).exists() {
+            return None;
+        }
+        let resolve = |files: &IdentityFiles| {
+            let resolved = |path: &Path| self.path.join(path).canonicalize().ok();
+            resolved(&files.certificate).zip(resolved(&files.key))
+        };
+        let wanted = resolve(identity)?;
+        let generated = ["members", "participants"].into_iter().flat_map(|kind| self.identities(kind));
+        generated.map(IdentityFiles::of).find(|files| resolve(files).as_ref() == Some(&wanted))
+    }
+
+    /// Whether clients use a generated key. The network file has absolute paths for all others.
     pub fn has_generated_identity(&self) -> bool {
         self.earlier().is_some_and(|file| file.identity.key.is_relative())
     }
@@ -222,6 +258,28 @@ impl LocalNode {
     pub fn log(&self) -> PathBuf {
         self.path.join("log")
     }
+}
+
+/// Checks that a new network at `path` would not lie among the keys or the ledgers of another one.
+fn check_outside_networks(path: &Path) -> Result<(), Failure> {
+    if path.join(NETWORK_FILE).exists() {
+        return Ok(());
+    }
+    let resolved = path.canonicalize().unwrap_or_else(|_| path.into());
+    for folder in resolved.ancestors() {
+        let (Some(parent), Some(name)) = (folder.parent(), folder.file_name().and_then(OsStr::to_str)) else {
+            continue;
+        };
+        let is_of_node = name.strip_prefix("node-").is_some_and(|slot| slot.parse::<u64>().is_ok());
+        let is_part = is_of_node || ["members", "participants", "auditor"].contains(&name);
+        if is_part && parent.join(NETWORK_FILE).exists() && parent.join(GENESIS).exists() {
+            return Err(Failure::new(
+                format!("{} is a part of the network in {}", path.display(), parent.display()),
+                format!("resume that network with --dir {}, or choose another --dir for a new one", parent.display()),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The paths PATH.crt and PATH.key, made absolute because the network's directory may be elsewhere.
@@ -325,6 +383,33 @@ mod tests {
             assert_eq!((config.disk_reserve_mib, config.unsafe_no_fsync), (Some(100), true));
             assert_eq!(config.peers.into_keys().collect::<Vec<_>>(), [NodeId(2), NodeId(7)]);
         }
+    }
+
+    #[test]
+    fn only_a_generated_identity_counts_as_generated() {
+        let made = crate::sandbox::made_for_test(1);
+        for extension in ["crt", "key"] {
+            let file = |stem: &str| made.path().join(stem).with_extension(extension);
+            fs::copy(file("members/member-1"), file("members/own")).unwrap();
+        }
+        let dir = NetworkDir::lock(made.path()).unwrap();
+        for (identity, expected) in [("members/own", false), ("node-1/../members/member-2", true)] {
+            let args = SandboxArgs { identity: Some(made.path().join(identity)), ..crate::sandbox::args_for_test() };
+            dir.configure(&dir.nodes().unwrap(), &args).unwrap();
+            assert_eq!(dir.has_generated_identity(), expected, "{identity}");
+        }
+        assert_eq!(dir.identity().unwrap().key, Path::new("members/member-2.key"));
+    }
+
+    #[test]
+    fn no_network_is_founded_among_the_files_of_another() {
+        let made = crate::sandbox::made_for_test(1);
+        for part in ["members", "auditor/new", "node-1/ledger"] {
+            let refused = NetworkDir::lock(&made.path().join(part)).err().unwrap();
+            assert!(refused.message().contains("is a part of the network in"), "{refused}");
+        }
+        assert!(!made.path().join("members/lock").exists() && !made.path().join("auditor/new").exists());
+        assert!(NetworkDir::lock(&made.path().join("second")).is_ok());
     }
 
     #[test]

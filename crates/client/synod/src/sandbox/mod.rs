@@ -32,6 +32,7 @@ use tokio::task::JoinSet;
 use self::controls::Controls;
 use self::development::DevelopmentChain;
 use self::members::MemberUrl;
+use self::resumed::Resumption;
 use self::supervise::{Killer, Supervisor};
 use crate::cli::SandboxArgs;
 use crate::command::constitution_text::parse_constitution;
@@ -58,8 +59,8 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
     let founding = founding(&dir, &args, kits)?;
     let abis = load_abis(&args.abis)?;
     let can_run_ethereum = kits.iter().any(|kit| kit.name == synod_evm::NAME);
-    let is_resumed = dir.is_made();
-    let may_have_added_ethereum = can_run_ethereum && is_resumed;
+    let resumption = dir.is_made().then(|| Resumption::begin(&dir, &args));
+    let may_have_added_ethereum = can_run_ethereum && resumption.is_some();
     // Open the port first, so that an error there leaves no incomplete network.
     let has_ethereum =
         can_run_ethereum && founding.as_ref().map_or_else(|| dir.was_founded_with_ethereum(), Founding::has_ethereum);
@@ -87,7 +88,7 @@ pub async fn sandbox(args: SandboxArgs, kits: &[AdapterKit], json: bool) -> Resu
 
     let supervisor = Supervisor::start(nodes, &killer);
     let served = JoinSet::from_iter(gateways.into_iter().map(Gateway::serve));
-    let outcome = work(&args, json, &dir, is_resumed, network, urls, &supervisor).await;
+    let outcome = work(&args, json, &dir, resumption, network, urls, &supervisor).await;
     drop(served);
     let stopping = output::spinner("stopping the nodes");
     supervisor.stop().await;
@@ -144,15 +145,18 @@ async fn work(
     args: &SandboxArgs,
     json: bool,
     dir: &NetworkDir,
-    is_resumed: bool,
+    resumption: Option<Resumption<'_>>,
     network: Network,
     mut urls: Urls,
     supervisor: &Supervisor,
 ) -> Result<ExitCode, Failure> {
     let start = async {
         wait_until_ready(network.clone(), dir.path(), supervisor, args.exec.as_ref().map(|_| READY_WITHIN)).await?;
-        if is_resumed && resumed::asks_for_settings(args) {
-            resumed::check(args, &constitution_in_force(dir).await?)?;
+        if let Some(resumption) = resumption {
+            resumption.keep_identity();
+            if resumed::asks_for_settings(args) {
+                resumed::check(args, &constitution_in_force(dir).await?)?;
+            }
         }
         if let Some(url) = urls.rpc_if_added.take() {
             match constitution_in_force(dir).await {
@@ -307,6 +311,7 @@ async fn wait_until_ready(
                 "the nodes are running; waiting{limit} for them to accept the identity of {}",
                 dir.join(NETWORK_FILE).display()
             );
+            eprintln!("hint: to use another identity, stop the sandbox, and start it with --identity PATH");
             told = Some(refusal);
         }
         if told.is_some() {

@@ -1,11 +1,42 @@
-//! Compares the options for a new network with a resumed one, whose settings only its members can change.
+//! The options for a resumed network: only its members can change its settings, and its nodes must accept a new identity.
 
 use serde::Deserialize;
+use synod_client::IdentityFiles;
 use synod_governance::entries::{AdapterEntry, AdminPart};
 use synod_governance::{Constitution, Role};
 
 use crate::cli::{ReadPolicy, SandboxArgs};
 use crate::failure::{Failure, SAME_VERSION};
+use crate::local_network::NetworkDir;
+
+/// The start of an existing network. If it ends before the nodes have accepted `--identity`, the network file gets its earlier
+/// identity back, so that a mistake does not stop later starts too.
+pub struct Resumption<'d> {
+    dir: &'d NetworkDir,
+    replaced_identity: Option<IdentityFiles>,
+}
+
+impl<'d> Resumption<'d> {
+    /// Call it before the network file changes.
+    pub fn begin(dir: &'d NetworkDir, args: &SandboxArgs) -> Self {
+        Self { dir, replaced_identity: dir.identity().filter(|_| args.identity.is_some()) }
+    }
+
+    /// The nodes have accepted the identity in the network file.
+    pub fn keep_identity(mut self) {
+        self.replaced_identity = None;
+    }
+}
+
+impl Drop for Resumption<'_> {
+    fn drop(&mut self) {
+        if let Some(identity) = self.replaced_identity.take()
+            && let Err(failure) = self.dir.set_identity(identity)
+        {
+            eprintln!("warning: cannot restore the earlier identity: {}", failure.message());
+        }
+    }
+}
 
 /// Whether the command line asks for a setting that [`check`] compares.
 pub fn asks_for_settings(args: &SandboxArgs) -> bool {
@@ -96,7 +127,24 @@ mod tests {
     use synod_governance::bounded::TextBlob;
 
     use super::*;
-    use crate::sandbox::{constitution_for_test, parse_for_test};
+    use crate::sandbox::{args_for_test, constitution_for_test, made_for_test, parse_for_test};
+
+    #[test]
+    fn a_new_identity_stays_only_once_nodes_accept_it() {
+        let made = made_for_test(1);
+        let dir = NetworkDir::lock(made.path()).unwrap();
+        let args = SandboxArgs { identity: Some(made.path().join("members/member-2")), ..args_for_test() };
+        for (is_accepted, expected) in [(false, "participant-1.key"), (true, "member-2.key")] {
+            {
+                let resumption = Resumption::begin(&dir, &args);
+                dir.configure(&dir.nodes().unwrap(), &args).unwrap();
+                if is_accepted {
+                    resumption.keep_identity();
+                }
+            }
+            assert!(dir.identity().unwrap().key.ends_with(expected), "{expected}");
+        }
+    }
 
     #[test]
     fn only_options_that_match_the_network_pass() {
