@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.17;
+pragma solidity >=0.8.17;
 
 /// @title Rules for reading the events and transactions of a contract
 /// @notice Nodes call these views at the latest state, with `msg.sender == address(0xc0c0)`. A view allows access by

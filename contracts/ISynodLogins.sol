@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wallets of published suites require 0.8.17, and must be able to import this file.
 // solhint-disable-next-line compiler-version
-pragma solidity ^0.8.17;
+pragma solidity >=0.8.17;
 
 /// @dev This is the address of the registry: see `ISynodRegistry`.
 ISynodLogins constant SYNOD_LOGINS = ISynodLogins(address(0x5052));

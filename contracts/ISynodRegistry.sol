@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Published suites such as ERC-3643 require 0.8.17, and must be able to import this file.
 // solhint-disable-next-line compiler-version
-pragma solidity ^0.8.17;
+pragma solidity >=0.8.17;
 
 /// @dev The registry has the same address on every instance that has it.
 ISynodRegistry constant SYNOD_REGISTRY = ISynodRegistry(address(0x5052));

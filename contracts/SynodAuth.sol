@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.20;
+pragma solidity >=0.8.20 <0.10.0;
 
 /// @title Authenticates readers inside a contract, without a login
 /// @notice A view takes a `ReadProof` as an argument and passes it to `_authenticate`. The proof is an EIP-712

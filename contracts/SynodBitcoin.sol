@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.20;
+pragma solidity >=0.8.20 <0.10.0;
 
 import {ConfidentialERC20, ERC20} from "./ConfidentialERC20.sol";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.20;
+pragma solidity >=0.8.20 <0.10.0;
 
 /// @title The predeployed contract that takes questions to the outside world
 interface ISources {

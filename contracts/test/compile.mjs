@@ -14,7 +14,7 @@ const sources = {
 };
 const settings = {
   optimizer: { enabled: true },
-  evmVersion: "cancun",
+  evmVersion: "osaka",
   outputSelection: { "*": { "*": ["abi", "evm.bytecode.object", "evm.deployedBytecode.object"] } },
 };
 const findImport = (path) => ({ contents: readFileSync(resolve(path), "utf8") });

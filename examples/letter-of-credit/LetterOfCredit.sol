@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.20;
+pragma solidity >=0.8.20 <0.10.0;
 
 import {SynodAccess} from "@synod/contracts/SynodAccess.sol";
 import {ISources, SynodSources} from "@synod/contracts/SynodSources.sol";

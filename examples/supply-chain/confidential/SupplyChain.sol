@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.28;
+pragma solidity >=0.8.28 <0.10.0;
 
 import {SynodAccess} from "@synod/contracts/SynodAccess.sol";
 

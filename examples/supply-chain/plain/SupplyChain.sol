@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-pragma solidity ^0.8.28;
+pragma solidity >=0.8.28 <0.10.0;
 
 /// Tracks shipments from the supplier's booking through customs to delivery.
 contract SupplyChain {
