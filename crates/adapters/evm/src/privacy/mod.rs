@@ -28,7 +28,7 @@ use self::group::Groups;
 use self::transaction::{PrivateTransaction, Recipients};
 use crate::access::submitter::check_submitter;
 use crate::access_rules::gate::{Gate, Initiator};
-use crate::chain::{AcceptedTransaction, Chain, LOG_INDEXES_PER_TRANSACTION, OpenBlock, RECEIPT_BYTES_MAX, gas_cap};
+use crate::chain::{AcceptedTransaction, Chain, OpenBlock, RECEIPT_BYTES_MAX, gas_cap};
 use crate::error::StateError;
 use crate::execution::evm::{self, PERMUTATIONS_MAX};
 use crate::execution::marks::{Marks, PublicState};
@@ -104,6 +104,7 @@ impl Chain {
             access_rules: &public_store,
             sender,
             refusal: None,
+            time_min: 0,
         });
         let gate = Gate::new(public_store.records(), Initiator::GroupMember(actor), block.header.timestamp)?;
         check_submitter(gate.as_ref(), &env)?;
@@ -119,8 +120,7 @@ impl Chain {
         let name = hash.map_or(Name::Marker(marker.hash), Name::Hash);
         let (claimed, hash) = (hash.unwrap_or_else(|| keccak256(&stored.raw)), hash.unwrap_or(marker.hash));
         let (success, output) = (outcome.result.is_success(), outcome.result.output().cloned().unwrap_or_default());
-        let first_log = u64::from(at.index) * LOG_INDEXES_PER_TRANSACTION;
-        let receipt = Receipt { first_log, ..Receipt::new(hash, outcome.result) }.encode();
+        let receipt = block.with_own_log_indexes(Receipt::new(hash, outcome.result)).encode();
         if receipt.len() > RECEIPT_BYTES_MAX {
             return Err(TxRefused::LogsTooLarge);
         }

@@ -80,6 +80,26 @@ fn receipts_reveal_nothing_about_hidden_logs() {
 }
 
 #[test]
+fn log_indexes_fit_16_bits_whatever_is_hidden() {
+    let indexes = |revision: u8, hidden_subjects| {
+        let mut settings = settings("confidential");
+        settings["revision"] = revision.into();
+        let mut world = World::with(&settings);
+        world.send(ADMIN, world.notes, allow(U256::from(2), org_word(2), true));
+        let mut sign = |subjects| (ADMIN, world.sign(ADMIN, world.notes, 0, note(subjects, B256::ZERO)));
+        let transactions = vec![sign(hidden_subjects), sign(0b100), sign(0b111)];
+        let hashes = world.block(transactions);
+        let logs = world.result(&org(2), "eth_getLogs", json!([{}]));
+        assert_eq!(world.receipt(&org(2), hashes[2])["logs"][0], logs[1]);
+        json!([logs[0]["logIndex"], logs[1]["logIndex"]])
+    };
+    for hidden_subjects in [0, 0b1111_1011] {
+        assert_eq!(indexes(5, hidden_subjects), json!(["0x4000", "0x8000"]));
+        assert_eq!(indexes(4, hidden_subjects), json!(["0x40000", "0x80000"]));
+    }
+}
+
+#[test]
 fn expensive_rules_hide_only_their_submitter() {
     let mut world = World::new();
     let hostile = world.proxy();
