@@ -130,6 +130,12 @@ pub(crate) fn gas_price(reader: &Reader<'_>) -> Result<u64, RpcError> {
     Ok(block.and_then(|block| block.header.base_fee_per_gas).unwrap_or_default())
 }
 
+/// The base fee of the next block: zero on a live instance, and before London.
+pub(super) fn base_fee(reader: &Reader<'_>) -> Result<u64, RpcError> {
+    let block = reader.block_for_wallets(BlockId::Latest)?.filter(|_| !reader.instance.is_live());
+    Ok(block.and_then(|block| next_base_fee(&block.header)).unwrap_or_default())
+}
+
 /// The price of blob gas in the latest block; zero before Cancun.
 pub(super) fn blob_base_fee(reader: &Reader<'_>) -> Result<U256, RpcError> {
     let block = reader.block_for_wallets(BlockId::Latest)?;

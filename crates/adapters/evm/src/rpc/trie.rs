@@ -30,7 +30,7 @@ const RECEIPT_ENTRIES_MAX: usize = 50_000;
 impl StateTrie {
     /// The state before the ledger transaction `before`, or the latest one. `None` if the instance is live or too large.
     pub(super) fn load(reader: &Reader<'_>, before: Option<Seqno>) -> Result<Option<Self>, RpcError> {
-        if reader.instance.is_live() || entries(reader) > TRIE_ENTRIES_MAX {
+        if !is_available(reader) {
             return Ok(None);
         }
         let (maps, before) = (reader.store.maps, before.unwrap_or(Seqno(u64::MAX)));
@@ -69,6 +69,11 @@ impl StateTrie {
         }
         root(reader, &self.accounts)
     }
+}
+
+/// Whether nodes compute tries for this instance.
+pub(super) fn is_available(reader: &Reader<'_>) -> bool {
+    !reader.instance.is_live() && entries(reader) <= TRIE_ENTRIES_MAX
 }
 
 /// The state root in a receipt from before Byzantium. `None` for later ones, and if it is too much work or the import has only

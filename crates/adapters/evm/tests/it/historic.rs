@@ -97,6 +97,16 @@ fn fee_history_of_imports_has_tips_by_percentile() {
         json!({"jsonrpc": "2.0", "id": 1, "method": "eth_feeHistory", "params": [2, "latest", [0, 33, 50, 67, 100]]});
     let history = network.ok(Post, "past", body.to_string().as_bytes());
     assert_eq!(history["result"]["reward"], json!([["0xa", "0xa", "0x14", "0x1e", "0x1e"], vec!["0x0"; 5]]));
+
+    let mut result = |method: &str| {
+        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method});
+        network.ok(Post, "past", body.to_string().as_bytes())["result"].take()
+    };
+    assert_eq!(result("eth_baseFee"), history["result"]["baseFeePerGas"][2]);
+    let capabilities = result("eth_capabilities");
+    for name in ["blocks", "stateproofs"] {
+        assert_eq!(capabilities[name], json!({"disabled": false, "oldestBlock": "0x7"}));
+    }
 }
 
 #[test]

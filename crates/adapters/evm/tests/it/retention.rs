@@ -159,6 +159,29 @@ fn earliest_is_the_first_available_block() {
 }
 
 #[test]
+fn capabilities_name_the_first_available_block() {
+    let expected = |head: &Value, oldest_state: &str, oldest_block: &str| {
+        let records = json!({"disabled": false, "oldestBlock": oldest_block});
+        json!({
+            "head": {"number": head["number"], "hash": head["hash"]},
+            "state": {"disabled": false, "oldestBlock": oldest_state},
+            "tx": records, "logs": records, "receipts": records, "blocks": records,
+            "stateproofs": {"disabled": true},
+        })
+    };
+    for loss in LOSSES {
+        let mut world = World::new();
+        let head = world.network.result("eth_getBlockByNumber", json!(["latest", false]));
+        assert_eq!(world.network.result("eth_capabilities", json!([])), expected(&head, "0x0", "0x0"));
+        world.network.move_horizon(loss);
+        assert_eq!(world.network.result("eth_capabilities", json!([])), expected(&head, "0x3", "0x4"));
+        world.transfer();
+        let head = world.network.result("eth_getBlockByNumber", json!(["latest", false]));
+        assert_eq!(world.network.result("eth_capabilities", json!([])), expected(&head, "0x4", "0x4"));
+    }
+}
+
+#[test]
 fn block_zero_stays() {
     // The state keeps the hashes of 256 blocks. Before revision 4, block 0 needs its hash.
     for (loss, revision, transfers) in LOSSES.into_iter().flat_map(|loss| [(loss, 3, 0), (loss, 4, 260)]) {
@@ -210,6 +233,7 @@ fn wallets_can_use_an_idle_instance() {
             ("eth_fillTransaction", json!([call])),
             ("eth_simulateV1", json!([{"blockStateCalls": [{"calls": [call]}]}])),
             ("eth_gasPrice", json!([])),
+            ("eth_baseFee", json!([])),
             ("eth_blobBaseFee", json!([])),
             ("eth_feeHistory", json!([10, "latest", [50]])),
         ] {

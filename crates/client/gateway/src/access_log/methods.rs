@@ -48,8 +48,8 @@ const MALFORMED: &str = "malformed";
 const JSON_RPC_METHODS: &str = "\
     access_checkRules access_getRules access_prepareRules access_setManager access_setRules debug_getRawBlock \
     debug_getRawHeader debug_getRawReceipts debug_getRawTransaction debug_traceBlockByHash debug_traceBlockByNumber \
-    debug_traceCall debug_traceTransaction eea_sendRawTransaction eth_accounts eth_blobBaseFee eth_blockNumber \
-    eth_call eth_chainId eth_coinbase eth_config eth_createAccessList eth_estimateGas eth_feeHistory \
+    debug_traceCall debug_traceTransaction eea_sendRawTransaction eth_accounts eth_baseFee eth_blobBaseFee \
+    eth_blockNumber eth_call eth_capabilities eth_chainId eth_coinbase eth_config eth_createAccessList eth_estimateGas eth_feeHistory \
     eth_fillTransaction eth_gasPrice eth_getBalance eth_getBlockByHash eth_getBlockByNumber eth_getBlockReceipts \
     eth_getBlockTransactionCountByHash eth_getBlockTransactionCountByNumber eth_getCode \
     eth_getContractPrivacyMetadata eth_getFilterChanges eth_getFilterLogs eth_getHeaderByHash eth_getHeaderByNumber \
