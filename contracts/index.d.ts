@@ -48,7 +48,7 @@ export interface LogQuery {
   address?: string | string[];
   /** For each position: a topic, a list of alternatives, or `null` for any topic. */
   topics?: (string | string[] | null)[];
-  /** A block number, 0 by default. Tags such as `latest` cannot be signed. */
+  /** A block number, by default that of the first available block. Tags such as `latest` cannot be signed. */
   fromBlock?: Quantity;
   /** A block number, by default that of the latest block. */
   toBlock?: Quantity;

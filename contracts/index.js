@@ -226,9 +226,10 @@ export async function signCall(url, signer, { to, data = "0x", value = 0, gas = 
   return { ...(to && { to }), data, ...withQuantities(Object.fromEntries(present)), ...proof };
 }
 
-export async function signLogQuery(url, signer, { address, topics = [], fromBlock = 0, toBlock }, options) {
+export async function signLogQuery(url, signer, { address, topics = [], fromBlock, toBlock }, options) {
   refuseKeys(address);
-  const range = { fromBlock: BigInt(fromBlock), toBlock: BigInt(toBlock ?? (await request(url, "eth_blockNumber"))) };
+  const first = fromBlock ?? (await request(url, "eth_getBlockByNumber", ["earliest", false])).number;
+  const range = { fromBlock: BigInt(first), toBlock: BigInt(toBlock ?? (await request(url, "eth_blockNumber"))) };
   const list = (oneOrMany) => [oneOrMany ?? []].flat();
   const query = { addresses: list(address), topics: topics.map(list), ...range };
   const proof = await signQuery(url, signer, "LogQuery", query, options);

@@ -11,8 +11,10 @@ use crate::rpc::{self, RpcError};
 
 /// What to ask for.
 pub(crate) struct Past {
-    /// The number of the latest block.
-    head: u64,
+    /// The number of the first available block.
+    first: u64,
+    /// The number of blocks from there to the latest.
+    count: u64,
     /// Transactions of random blocks.
     transactions: Vec<Transaction>,
 }
@@ -38,7 +40,9 @@ impl Past {
     /// If no node responds, or there are no transactions with logs.
     pub(crate) async fn inspect(client: &Client) -> Result<Rc<Self>, RpcError> {
         let head = quantity(&rpc::call(client, "eth_blockNumber", json!([])).await?)?;
-        let numbers: Vec<u64> = (0..BLOCKS_SAMPLED.min(head)).map(|place| spread(place, head)).collect();
+        let first = quantity(&rpc::call(client, "eth_getBlockByNumber", json!(["earliest", false])).await?["number"])?;
+        let count = head.saturating_sub(first);
+        let numbers: Vec<u64> = (0..BLOCKS_SAMPLED.min(count)).map(|place| first + spread(place, count)).collect();
         let mut transactions = Vec::new();
         for numbers in numbers.chunks(CALLS_PER_REQUEST) {
             let first = |number: &u64| {
@@ -63,7 +67,7 @@ impl Past {
                 "there are no transactions with logs: run synod bench erc20 first".into(),
             ));
         }
-        Ok(Rc::new(Self { head, transactions }))
+        Ok(Rc::new(Self { first, count, transactions }))
     }
 }
 
@@ -87,7 +91,7 @@ impl HistoryLoad {
             &self.past.transactions[usize::try_from(place).expect("a place in memory")];
         match tag % 3 {
             0 => {
-                let number = json!(format!("{:#x}", spread(tag, self.past.head)));
+                let number = json!(format!("{:#x}", self.past.first + spread(tag, self.past.count)));
                 ("eth_getBlockByNumber", json!([number, false]), "/number", number)
             }
             1 => {

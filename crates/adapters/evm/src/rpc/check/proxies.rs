@@ -15,7 +15,7 @@ use crate::rpc::advice;
 use crate::rpc::error::RpcError;
 use crate::rpc::json::Json;
 use crate::rpc::logs;
-use crate::rpc::params::AddressParam;
+use crate::rpc::params::{AddressParam, BlockId};
 use crate::rpc::reader::Reader;
 
 /// The most recent blocks in which a check looks for the proxies of an implementation. No index of topics serves a confidential search.
@@ -83,8 +83,10 @@ fn is_marked_as_implementation(runner: &mut Runner<'_>) -> Result<bool, Stop> {
 /// The contracts that have named `implementation` in the event `Upgraded` of ERC-1967. This is the asker's own `eth_getLogs`.
 fn recent_upgrades(reader: &Reader<'_>, implementation: Address) -> Result<Vec<Emitter>, RpcError> {
     let first = reader.store.head()?.unwrap_or_default().saturating_sub(SEARCHED_BLOCKS_MAX);
+    // Only the tag also works if even the latest block is deleted.
+    let first = if first <= reader.number(BlockId::Earliest)? { "earliest".to_owned() } else { format!("{first:#x}") };
     let topics = [keccak256("Upgraded(address)"), implementation.into_word()].map(|topic| topic.to_string());
-    let filter = json!({"fromBlock": format!("{first:#x}"), "topics": topics}).to_string();
+    let filter = json!({"fromBlock": first, "topics": topics}).to_string();
     let mut found = Json::default();
     logs::get_logs(reader, &mut found, serde_json::from_str(&filter).expect("the filter is valid"))?;
     Ok(serde_json::from_str(&found.finish()).expect("each log has an address"))

@@ -76,3 +76,14 @@ fn bad_parameters_are_refused_with_their_cause() {
         assert_says(&error, "message", cause);
     }
 }
+
+#[test]
+fn a_check_runs_after_a_deletion() {
+    let mut chain = new_chain();
+    let token = protected(&mut chain, "OwnedShare", &[], &erc20_with_open(&[]));
+    let before = check(&mut chain, token).summary();
+    chain.delete_all_blocks();
+    assert_eq!(check(&mut chain, token).summary(), before, "even the latest block is deleted");
+    chain.deploy(ISSUER, "OwnedShare", &[]);
+    assert_eq!(check(&mut chain, token).summary(), before);
+}

@@ -62,6 +62,11 @@ pub const PAYLOADS: AdapterId = AdapterId(2);
 const TRANSACTION_GAS: u64 = 8_000_000;
 
 impl Chain {
+    /// Moves the horizon past the latest block.
+    pub fn delete_all_blocks(&mut self) {
+        self.network.move_horizon(crate::common::horizon::Loss::Nothing);
+    }
+
     pub fn new() -> Self {
         Self::with_access(&json!({}))
     }
