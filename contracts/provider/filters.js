@@ -33,7 +33,7 @@ export class Filters {
    */
   async send(token, call) {
     if (CREATIONS.includes(call.method)) return this.#create(token, call);
-    const id = Array.isArray(call.params) ? call.params[0] : undefined;
+    const id = canonical(Array.isArray(call.params) ? call.params[0] : undefined);
     const filter = USES.includes(call.method) ? this.#filters.get(id) : undefined;
     if (!filter) return this.#send(token, call);
 
@@ -50,7 +50,7 @@ export class Filters {
   /** @type {Send} */
   async #create(token, creation) {
     const id = await this.#send(token, creation);
-    this.#filters.set(id, { creation, token, id, unreported: [], fetched: new Set() });
+    this.#filters.set(canonical(id), { creation, token, id, unreported: [], fetched: new Set() });
     if (this.#filters.size > FILTERS_MAX) this.#filters.delete(this.#filters.keys().next().value);
     return id;
   }
@@ -93,6 +93,14 @@ export class Filters {
       throw Object.assign(new Error("filter not found: its login has ended"), { code: -32000 });
     }
   }
+}
+
+/**
+ * An ID is a quantity, so neither leading zeros nor the case of its digits matter.
+ * @param {unknown} id
+ */
+function canonical(id) {
+  return typeof id === "string" ? id.toLowerCase().replace(/^0x0+/, "0x") : id;
 }
 
 /** @param {unknown} error */

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::chain::Client;
-use crate::rpc::{Answer, RpcError, param};
+use crate::rpc::{Answer, RpcError, from_quantity, param};
 use crate::shared::SharedChain;
 
 /// The subscriptions of one connection.
@@ -32,7 +32,8 @@ impl Subscriptions {
 
     /// `eth_unsubscribe`.
     pub(crate) fn unsubscribe(&mut self, chain: &SharedChain, client: &Client, params: &[Value]) -> Answer {
-        let Some(place) = self.0.iter().position(|own| Some(&own.id) == params.first()) else {
+        let id = params.first().and_then(from_quantity);
+        let Some(place) = self.0.iter().position(|own| from_quantity(&own.id) == id) else {
             return Ok(false.into());
         };
         chain.ask(client, "eth_uninstallFilter", &[self.0.remove(place).id])

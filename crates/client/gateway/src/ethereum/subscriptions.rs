@@ -8,12 +8,13 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use alloy_eips::BlockNumberOrTag::Latest;
 use serde_json::value::RawValue;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::ethereum::filters::{
-    BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, RpcError, Upstream, checked_criteria, group, new_logs, parameter,
+    BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, Id, RpcError, Upstream, checked_criteria, group, new_logs, parameter,
 };
 use crate::ethereum::forward::LIMIT_EXCEEDED;
 use crate::lock;
@@ -34,7 +35,7 @@ const FAILED_POLLS_MAX: usize = 50;
 const SUBSCRIPTIONS_MAX: usize = 2_048;
 
 /// A subscription counts once more for each of these many bytes of its criteria.
-const CRITERIA_BYTES: usize = 16 << 10;
+const CRITERIA_BYTES: usize = 4 << 10;
 
 /// What the subscriptions of a gateway share.
 #[derive(Clone)]
@@ -77,6 +78,8 @@ enum Kind {
 pub(crate) enum Ended {
     #[error("the client reads too slowly")]
     TooSlow,
+    #[error("the gateway has no room for large notifications now; subscribe again")]
+    NoRoom,
     #[error("a block has more logs than fit into one response; use narrower criteria")]
     TooLarge,
     #[error("the login has ended, or does not allow the subscription any more")]
@@ -108,7 +111,7 @@ impl Subscriptions {
             "newHeads" => Kind::Heads(Vec::new()),
             "logs" => {
                 let filter = parameter::<Option<_>>(params, first + 1)?.unwrap_or_default();
-                Kind::Logs(Criteria { from: None, to: None, ..checked_criteria(upstream, group, filter).await? })
+                Kind::Logs(Criteria { from: Latest, to: Latest, ..checked_criteria(upstream, group, filter).await? })
             }
             "newPendingTransactions" | "syncing" => Kind::Pending,
             _ => return Err(RpcError::new(INVALID_PARAMS, "unknown subscription: use newHeads or logs")),
@@ -138,7 +141,7 @@ impl Subscriptions {
 
     /// Feeds the blocks after `last` until no subscription is left, a block is missing, or the network has lost transactions.
     async fn poll(self, turns: Turns, instance: String, mut last: u64, feed: broadcast::Sender<Arc<Blocks>>) {
-        let upstream = Upstream { turns: &turns, user: None, endpoint: &instance };
+        let upstream = Upstream { turns: &turns, user: None, endpoint: &instance, lease: None };
         let losses = turns.watch_losses();
         let mut failed = 0;
         loop {
@@ -171,7 +174,7 @@ impl Subscription {
     }
 
     /// The notification with this `result`, in the form of geth, or of Besu for a privacy group.
-    pub(crate) fn notification(&self, id: &str, result: &RawValue) -> String {
+    pub(crate) fn notification(&self, id: Id, result: &RawValue) -> String {
         let (method, params) = match &self.kind {
             Kind::Logs(Criteria { group: Some(group), .. }) => {
                 let group = serde_json::json!(group);

@@ -10,16 +10,18 @@
 //! Each change is reported exactly once: if a response would be too large, the next one continues, and a failed request
 //! changes nothing. A filter ends when the network [loses transactions](crate::losses).
 
+mod id;
 mod table;
 mod upstream;
 
 use std::time::Instant;
 
-use alloy_eips::BlockNumberOrTag::{Latest, Number};
+use alloy_eips::BlockNumberOrTag::{self, Earliest, Latest, Number};
 use serde_json::json;
 use serde_json::value::RawValue;
 use tokio::sync::Mutex as AsyncMutex;
 
+pub(crate) use id::Id;
 pub(crate) use table::{Criteria, Filters};
 use table::{Filter, Kind, Members};
 pub(crate) use upstream::{RpcError, Upstream, quantity};
@@ -53,9 +55,9 @@ pub(crate) async fn answer(
     let params = params.map_or("[]", RawValue::get);
     let (group, first) = group(method, params)?;
     let find = || -> Result<_, RpcError> {
-        let name: String = parameter(params, first)?;
-        let filter = filters.find(Instant::now(), upstream.endpoint, &name);
-        Ok((name, filter.filter(|filter| filter.kind.group() == group.as_deref())))
+        let id: Id = parameter(params, first)?;
+        let filter = filters.find(Instant::now(), upstream.endpoint, id);
+        Ok((id, filter.filter(|filter| filter.kind.group() == group.as_deref())))
     };
     match method.split_once('_').map_or(method, |(_, name)| name) {
         "newFilter" => {
@@ -65,8 +67,8 @@ pub(crate) async fn answer(
         "newBlockFilter" => install(filters, upstream, Kind::Blocks, 0).await,
         "newPendingTransactionFilter" => install(filters, upstream, Kind::Pending, 0).await,
         "uninstallFilter" => {
-            let (name, filter) = find()?;
-            Ok((filter.is_some() && filters.uninstall(Instant::now(), upstream.endpoint, &name)).to_string())
+            let (id, filter) = find()?;
+            Ok((filter.is_some() && filters.uninstall(Instant::now(), upstream.endpoint, id)).to_string())
         }
         "getFilterLogs" => match find()?.1.as_ref().map(|filter| &filter.kind) {
             Some(Kind::Logs(criteria)) => all_logs(upstream, criteria).await,
@@ -103,7 +105,7 @@ async fn install(filters: &Filters, upstream: Upstream<'_>, kind: Kind, size: us
     let told = AsyncMutex::new(upstream.head().await?);
     let filter = Filter { endpoint: upstream.endpoint.to_owned(), kind, told, losses: upstream.turns.watch_losses() };
     match filters.install(Instant::now(), upstream.user, filter, size) {
-        Ok(name) => Ok(format!("\"{name}\"")),
+        Ok(id) => Ok(format!("\"{id}\"")),
         Err(table::TableFull) => Err(RpcError::new(LIMIT_EXCEEDED, "too many filters: uninstall unused ones")),
     }
 }
@@ -115,9 +117,9 @@ pub(crate) async fn new_logs(
     told: &mut u64,
     head: u64,
 ) -> Result<String, RpcError> {
-    let from = criteria.from.unwrap_or_default().max(*told + 1);
-    let mut to = head.min(criteria.to.unwrap_or(u64::MAX));
-    if to < from {
+    let from = criteria.from.as_number().unwrap_or_default().max(*told + 1);
+    let mut to = head.min(criteria.to.as_number().unwrap_or(u64::MAX));
+    if to < from || criteria.to == Earliest {
         return Ok("[]".into());
     }
     loop {
@@ -161,11 +163,20 @@ async fn new_blocks(upstream: Upstream<'_>, told: &mut u64) -> Result<String, Rp
 /// All logs in the filter's range so far.
 async fn all_logs(upstream: Upstream<'_>, criteria: &Criteria) -> Result<String, RpcError> {
     let head = upstream.head().await?;
-    let (from, to) = (criteria.from.unwrap_or(head), criteria.to.unwrap_or(head).min(head));
-    if from > to {
+    // Only the nodes know which block is the earliest.
+    let from = if criteria.from == Latest { Number(head) } else { criteria.from };
+    let to = match criteria.to {
+        Earliest => Earliest,
+        other => Number(other.as_number().unwrap_or(head).min(head)),
+    };
+    if is_reversed(from, to) {
         return Ok("[]".into());
     }
-    upstream.logs(criteria, [Number(from), Number(to)]).await
+    upstream.logs(criteria, [from, to]).await
+}
+
+fn is_reversed(from: BlockNumberOrTag, to: BlockNumberOrTag) -> bool {
+    matches!((from, to), (Number(from), Number(to)) if from > to)
 }
 
 /// The parameter at `place`.
@@ -190,7 +201,8 @@ pub(crate) async fn checked_criteria(
 ) -> Result<Criteria, RpcError> {
     let criteria = Criteria { group, ..criteria(filter)? };
     match upstream.logs(&criteria, [Latest, Latest]).await {
-        Err(refused) if !refused.is_limit() => Err(refused),
+        // The latest block may be too large, or deleted. Nodes check the criteria first.
+        Err(refused) if !refused.is_limit() && !refused.is_pruned() => Err(refused),
         _ => Ok(criteria),
     }
 }
@@ -210,26 +222,26 @@ fn criteria(members: Members) -> Result<Criteria, RpcError> {
         return Err(RpcError::new(INVALID_PARAMS, message));
     }
     let (from, to) = (block(filter.get("fromBlock").map(Box::as_ref))?, block(filter.get("toBlock").map(Box::as_ref))?);
-    if from.zip(to).is_some_and(|(from, to)| from > to) {
+    if is_reversed(from, to) {
         return Err(RpcError::new(INVALID_PARAMS, "invalid block range params"));
     }
     filter.retain(|name, _| ["address", "topics", "from", "auth"].contains(&name.as_str()));
     Ok(Criteria { group: None, conditions: filter, from, to })
 }
 
-/// The number of the last block of a range; `None` for the latest.
-fn block(name: Option<&RawValue>) -> Result<Option<u64>, RpcError> {
+/// One end of a range.
+fn block(name: Option<&RawValue>) -> Result<BlockNumberOrTag, RpcError> {
     let json = name.map_or("null", RawValue::get);
     if let Ok(number) = serde_json::from_str(json) {
-        return Ok(Some(number));
+        return Ok(Number(number));
     }
     let not_a_block = |_| RpcError::new(INVALID_PARAMS, "invalid argument 0: a block is a tag or a number");
     let text: Option<String> = serde_json::from_str(json).map_err(not_a_block)?;
     match text.as_deref() {
-        None | Some("latest" | "safe" | "finalized" | "pending") => Ok(None),
-        Some("earliest") => Ok(Some(0)),
+        None | Some("latest" | "safe" | "finalized" | "pending") => Ok(Latest),
+        Some("earliest") => Ok(Earliest),
         Some(text) => match quantity(text) {
-            Some(number) => Ok(Some(number)),
+            Some(number) => Ok(Number(number)),
             None => Err(RpcError::new(INVALID_PARAMS, &format!("invalid argument 0: {text:?} is not a block"))),
         },
     }

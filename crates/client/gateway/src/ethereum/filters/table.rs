@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use alloy_eips::BlockNumberOrTag;
 use serde_json::value::RawValue;
-use synod_crypto::random_bytes;
 use tokio::sync::Mutex as AsyncMutex;
 
+use super::id::Id;
 use crate::lock;
 use crate::losses::LossWatch;
 use crate::quota::{Permit, Quota};
 
 /// All filters of a gateway. Their IDs are random, so that users cannot poll or remove the filters of others.
 pub(crate) struct Filters {
-    table: Mutex<HashMap<String, Entry>>,
+    table: Mutex<HashMap<Id, Entry>>,
     bytes: Quota,
 }
 
@@ -62,10 +63,10 @@ pub(crate) struct Criteria {
     pub group: Option<String>,
     /// The filter object without its range.
     pub conditions: Members,
-    /// The first block, if given by number.
-    pub from: Option<u64>,
-    /// The last block, if given by number.
-    pub to: Option<u64>,
+    /// The first block: a number, `earliest` or `latest`.
+    pub from: BlockNumberOrTag,
+    /// The last block, in the same form.
+    pub to: BlockNumberOrTag,
 }
 
 struct Entry {
@@ -101,19 +102,19 @@ impl Filters {
         user: Option<&str>,
         filter: Filter,
         size: usize,
-    ) -> Result<String, TableFull> {
+    ) -> Result<Id, TableFull> {
         let mut table = lock(&self.table);
         table.retain(|_, entry| entry.is_active(now));
         let _bytes = self.bytes.take(user, size.max(FILTERS_BYTES_MAX / FILTERS_MAX)).ok_or(TableFull)?;
-        let name = format!("0x{}", alloy_primitives::hex::encode(random_bytes::<16>()));
-        table.insert(name.clone(), Entry { filter: Arc::new(filter), _bytes, used: now });
-        Ok(name)
+        let id = Id::random();
+        table.insert(id, Entry { filter: Arc::new(filter), _bytes, used: now });
+        Ok(id)
     }
 
     /// The filter of this endpoint with this id. Renews its lifetime.
-    pub(crate) fn find(&self, now: Instant, endpoint: &str, name: &str) -> Option<Arc<Filter>> {
+    pub(crate) fn find(&self, now: Instant, endpoint: &str, id: Id) -> Option<Arc<Filter>> {
         let mut table = lock(&self.table);
-        let entry = table.get_mut(name).filter(|entry| entry.is_active(now))?;
+        let entry = table.get_mut(&id).filter(|entry| entry.is_active(now))?;
         if entry.filter.endpoint != endpoint {
             return None;
         }
@@ -122,9 +123,9 @@ impl Filters {
     }
 
     /// Removes a filter. Returns whether it existed.
-    pub(crate) fn uninstall(&self, now: Instant, endpoint: &str, name: &str) -> bool {
-        let found = self.find(now, endpoint, name).is_some();
-        found && lock(&self.table).remove(name).is_some()
+    pub(crate) fn uninstall(&self, now: Instant, endpoint: &str, id: Id) -> bool {
+        let found = self.find(now, endpoint, id).is_some();
+        found && lock(&self.table).remove(&id).is_some()
     }
 }
 
@@ -135,7 +136,7 @@ const LIFETIME: Duration = Duration::from_secs(300);
 const FILTERS_MAX: usize = 10_000;
 
 /// The maximum total size of all criteria, in bytes: usually 200 bytes each.
-const FILTERS_BYTES_MAX: usize = 64_000_000;
+const FILTERS_BYTES_MAX: usize = 16_000_000;
 
 #[cfg(test)]
 mod tests {
@@ -148,22 +149,22 @@ mod tests {
     #[test]
     fn polled_filters_do_not_expire() {
         let (filters, start) = (Filters::default(), Instant::now());
-        let name = filters.install(start, None, blocks("main"), 0).unwrap();
+        let id = filters.install(start, None, blocks("main"), 0).unwrap();
         let almost = LIFETIME - Duration::from_millis(1);
-        assert!(filters.find(start + almost, "main", &name).is_some());
-        assert!(filters.find(start + almost * 2, "main", &name).is_some(), "it was asked for in between");
-        assert!(filters.find(start + almost * 2 + LIFETIME, "main", &name).is_none());
-        assert!(!filters.uninstall(start + almost * 2 + LIFETIME, "main", &name));
+        assert!(filters.find(start + almost, "main", id).is_some());
+        assert!(filters.find(start + almost * 2, "main", id).is_some(), "it was asked for in between");
+        assert!(filters.find(start + almost * 2 + LIFETIME, "main", id).is_none());
+        assert!(!filters.uninstall(start + almost * 2 + LIFETIME, "main", id));
     }
 
     #[test]
     fn a_filter_belongs_to_its_instance_and_is_removed_once() {
         let (filters, now) = (Filters::default(), Instant::now());
-        let name = filters.install(now, None, blocks("main"), 0).unwrap();
-        assert!(filters.find(now, "other", &name).is_none());
-        assert!(!filters.uninstall(now, "other", &name));
-        assert!(filters.uninstall(now, "main", &name));
-        assert!(!filters.uninstall(now, "main", &name));
+        let id = filters.install(now, None, blocks("main"), 0).unwrap();
+        assert!(filters.find(now, "other", id).is_none());
+        assert!(!filters.uninstall(now, "other", id));
+        assert!(filters.uninstall(now, "main", id));
+        assert!(!filters.uninstall(now, "main", id));
     }
 
     #[test]

@@ -92,7 +92,13 @@ fn member(request: &Value, head: u64, logs_max: u64) -> Result<Value, (i64, &'st
             if filter["address"] == "bad" {
                 return Err((-32_602, "invalid argument 0"));
             }
-            let (from, to) = (number(&filter["fromBlock"]), number(&filter["toBlock"]));
+            // The tests choose the first available block with the address.
+            let earliest = filter["address"].as_u64().unwrap_or_default();
+            let from = if filter["fromBlock"] == "earliest" { earliest } else { number(&filter["fromBlock"]) };
+            let to = number(&filter["toBlock"]);
+            if from < earliest {
+                return Err((4_444, "pruned history unavailable"));
+            }
             if from > to || to > head {
                 return Err((-32_602, "invalid block range params"));
             }
@@ -133,6 +139,18 @@ async fn a_filter_keeps_to_its_range() {
     assert_eq!(scene.changes(&filter).await, [9, 10]);
     assert!(scene.changes(&filter).await.is_empty());
     assert_eq!(scene.result("eth_getFilterLogs", json!([filter])).await.as_array().unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn filters_work_after_a_deletion() {
+    let mut scene = Scene::new(100).await;
+    // Even the latest block, 7, is deleted.
+    let from_earliest = scene.result("eth_newFilter", json!([{"address": 8, "fromBlock": "earliest"}])).await;
+    let from_zero = scene.result("eth_newFilter", json!([{"address": 8, "fromBlock": "0x0"}])).await;
+    scene.grow(2);
+    assert_eq!(scene.changes(&from_earliest).await, [8, 9]);
+    assert_eq!(scene.result("eth_getFilterLogs", json!([from_earliest])).await.as_array().unwrap().len(), 2);
+    assert_eq!(scene.error("eth_getFilterLogs", json!([from_zero])).await.0, 4_444);
 }
 
 #[tokio::test]

@@ -6,10 +6,15 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
+use synod_types::text::shorten;
 
 use super::table::Criteria;
-use crate::ethereum::forward::{ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, forward};
+use crate::budget::Lease;
+use crate::ethereum::forward::{
+    ForwardedResponse, LIMIT_EXCEEDED, SERVER_ERROR, UNAUTHORIZED, error_answer, forward, only_reads,
+};
 use crate::turns::Turns;
+use crate::users::Refused;
 
 /// One endpoint on the nodes, as one user reaches it.
 #[derive(Clone, Copy)]
@@ -20,6 +25,8 @@ pub(crate) struct Upstream<'a> {
     pub user: Option<&'a str>,
     /// The endpoint.
     pub endpoint: &'a str,
+    /// Gets the room for each response. `None` for the gateway's own tasks, which pass no response on.
+    pub lease: Option<&'a Lease>,
 }
 
 /// A JSON-RPC error.
@@ -32,12 +39,17 @@ pub(crate) struct RpcError {
 impl RpcError {
     /// An error of the gateway.
     pub(crate) fn new(code: i32, message: &str) -> Self {
-        Self { code, json: json!({"code": code, "message": message}).to_string() }
+        Self { code, json: json!({"code": code, "message": shorten(message)}).to_string() }
     }
 
     /// Whether a smaller query may succeed.
     pub(crate) const fn is_limit(&self) -> bool {
         self.code == LIMIT_EXCEEDED
+    }
+
+    /// Whether the query needs a deleted block.
+    pub(crate) const fn is_pruned(&self) -> bool {
+        self.code == PRUNED
     }
 
     /// Whether the same query may succeed later.
@@ -64,7 +76,25 @@ impl<'a> Upstream<'a> {
 
     /// The response to a JSON-RPC body.
     pub(crate) async fn forward(self, body: Bytes) -> ForwardedResponse {
-        forward(self.turns, self.user, self.endpoint, body).await
+        let send = || forward(self.turns, self.user, self.endpoint, body.clone());
+        let Some(lease) = self.lease else { return send().await };
+        let earlier_bytes = lease.size();
+        let mut may_repeat = true;
+        loop {
+            let response = send().await;
+            let size = earlier_bytes + response.body.len();
+            if lease.try_grow(size) {
+                return response;
+            }
+            // A response must not wait in memory. So a read is repeated once there is room.
+            let txid = response.txid;
+            drop(response);
+            if !may_repeat || !only_reads(&body) || lease.grow(size).await.is_err() {
+                let body = error_answer(&body, SERVER_ERROR, &Refused::ResponseDropped.to_string());
+                return ForwardedResponse { body, txid };
+            }
+            may_repeat = false;
+        }
     }
 
     /// The nonce of an account's next transaction.
@@ -168,6 +198,9 @@ fn whole_error(answer: &str) -> RpcError {
     let error = serde_json::from_str::<Answer>(answer).map(Answer::into_result);
     error.ok().and_then(Result::err).unwrap_or_else(not_understood)
 }
+
+/// go-ethereum's code for history that a node has deleted.
+const PRUNED: i32 = 4_444;
 
 /// EIP-1474: resource unavailable.
 const UNAVAILABLE: i32 = -32_002;
