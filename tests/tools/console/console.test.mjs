@@ -52,7 +52,8 @@ async function checkVote(page) {
   await page.getByRole("button", { name: "Submit an example" }).click();
   await page.getByRole("button", { name: "Accept as member-1" }).click();
   await page.getByText("1 for, 0 against, 2 needed to accept").waitFor();
-  assert.match(await page.locator("ins").innerText(), /2147483648/);
+  assert.match(await page.locator("ins").innerText(), /2147483648 bytes \(2 GiB\)/);
+  assert.match(await page.locator("del").innerText(), /1 GiB/);
   await inspect(page, "proposal");
 
   // The deciding vote needs only the keyboard.
@@ -102,6 +103,7 @@ async function checkLedger(page, sandbox) {
   assert.match(await search(page, download.suggestedFilename().match(/\d+\.\d+/)[0]), /committed.*Download the receipt/s);
   await inspect(page, "receipt");
   assert.match(await search(page, transfer.blockHash), /^Block.*calls transfer/s);
+  assert.match(await search(page, `0x${transfer.blockNumber.toString(16)}`), /^Block.*calls transfer/s);
   assert.match(await search(page, sandbox.accounts[1].address), /10000 ETH.*Transfer.*42/s);
   await inspect(page, "address");
   const note = await (await notes.write(MARKUP)).wait();
@@ -118,6 +120,7 @@ async function checkLedger(page, sandbox) {
   await visit(page, "Ledger");
   assert.equal(await page.getByText("calls 0x00000000").count(), 10);
   assert.match(await search(page, MARKUP), /search is not valid/);
+  assert.equal(await page.getByRole("searchbox").inputValue(), MARKUP);
   await inspect(page, "error");
 }
 
@@ -164,7 +167,7 @@ async function checkOwnParts(organisations) {
   for (const [place, { page, receipt }] of organisations.entries()) {
     const other = organisations[1 - place].receipt;
     // Otherwise, the other transaction could seem hidden only because a node lags.
-    await until(async () => /^Block/.test(await search(page, `${other.blockNumber}`)));
+    await until(async () => /^Block.*Transactions 0 that you may read/s.test(await search(page, `${other.blockNumber}`)));
     assert.match(await search(page, other.hash), /no such transaction, or this identity may not read it/);
     assert.match(await search(page, receipt.hash), /succeeded.*Download the receipt/s);
     await visit(page, "Ledger");
@@ -223,7 +226,8 @@ async function checkPayments(sandbox, [buyer, seller]) {
 
   const { actor } = await (await fetch(`${seller.url}/v1/constitution`)).json();
   const registry = new Contract(REGISTRY, ["function setReader(bytes32 reader, uint64 until)"], payee);
-  await (await registry.setReader(`0x${actor}`, 2n ** 40n)).wait();
+  const naming = await (await registry.setReader(`0x${actor}`, 2n ** 40n)).wait();
+  assert.match(await search(seller.page, naming.hash), /ReaderSet/);
   await until(async () => (await amounts(seller))[0] === "1,250.5 SYN");
   assert.match(await seller.page.locator("#transfers tbody tr").first().innerText(), /\d\d:\d\d:\d\d UTC.*"Synod Token"/s);
   const blank = await seller.page.locator("#transactions tr", { hasText: payment.hash.slice(0, 10) }).innerText();
@@ -236,6 +240,12 @@ async function checkPayments(sandbox, [buyer, seller]) {
   await inspect(seller.page, "payment");
   assert.deepEqual(await amounts(buyer), ["1,250.5 SYN", "7 SYN public", "1,000,000 SYN", "1,000,000 SYN public"]);
   await inspect(buyer.page, "confidential-1");
+  for (const width of [740, 850, 1030, 1280]) {
+    await buyer.page.setViewportSize({ width, height: 500 });
+    const lines = await buyer.page.locator("#transfers .tokens bdi").evaluateAll((all) => all.map((amount) => amount.getClientRects().length));
+    assert.deepEqual(lines, [1, 1, 1, 1], `amounts break at ${width} pixels`);
+    assert.ok((await buyer.page.evaluate(() => document.documentElement.scrollWidth)) <= width, `it scrolls sideways at ${width} pixels`);
+  }
 }
 
 async function checkNames([author, reader]) {
@@ -273,7 +283,10 @@ async function checkAuditor(sandbox, [sender, member], gateway) {
   await member.page.reload();
   assert.equal(await shown("#status"), "accepted");
   assert.equal(await shown(".settings ins"), `+ auditors = ["${west}"]`);
+  assert.match(await shown("main"), new RegExp(`participant "west" \\(${west}\\)`));
   await inspect(member.page, "settings");
+  const late = await fetch(`${member.console_url}proposals/2/ballot`, { method: "POST", body: new URLSearchParams({ choice: "accept" }) });
+  assert.match(await late.text(), /proposal 2 is closed.*Back to proposal 2/s);
   await visit(member.page, "Constitution");
   assert.match(await shown("#adapters"), /revision = \d+.*auditors\[0\] = "west"/s);
 

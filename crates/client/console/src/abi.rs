@@ -11,7 +11,7 @@ use alloy_primitives::{Address, B256, hex};
 use serde_json::Value;
 
 /// The functions, events and errors that the console knows. The default has Solidity's errors, what moves tokens in ERC-20
-/// and ERC-721, and the call with which an account names its reader.
+/// and ERC-721, the events of the registry, and the call with which an account names its reader.
 #[derive(Clone, Debug)]
 pub struct Abis {
     /// With their selectors. Later entries take precedence.
@@ -159,7 +159,7 @@ fn write_value(value: &DynSolValue, out: &mut String) {
     out.push_str(&text);
 }
 
-const BUILT_IN: [&str; 11] = [
+const BUILT_IN: [&str; 15] = [
     "error Error(string reason)",
     "error Panic(uint256 code)",
     "function transfer(address to, uint256 value)",
@@ -171,6 +171,10 @@ const BUILT_IN: [&str; 11] = [
     "event Transfer(address indexed from, address indexed to, uint256 indexed tokenId)",
     "event Approval(address indexed owner, address indexed spender, uint256 value)",
     "event Approval(address indexed owner, address indexed approved, uint256 indexed tokenId)",
+    "event RulesSet(address indexed target, string rules)",
+    "event ManagerSet(address indexed target, bytes32 manager)",
+    "event ReaderSet(address indexed account, bytes32 indexed reader, uint64 until)",
+    "event LoginsEnded(address indexed account)",
 ];
 
 /// The largest input or event that the console decodes. Offsets may all point to the same data, so nested arrays multiply the size.

@@ -7,9 +7,9 @@ use askama::Template;
 use synod_client::governance::{AgreedConstitution, Governance};
 use synod_describe::proposal::{duration, inline, policy_in_words};
 use synod_describe::settings_diff;
-use synod_governance::document::{Document, to_toml};
-use synod_governance::entries::{AdapterEntry, AdminPart, Restart, shares_needed};
-use synod_governance::limits::{ELECTION_TIMEOUT_MS, STATE_QUOTA_BYTES, TURN_SECONDS};
+use synod_governance::document::{Document, diff, to_toml};
+use synod_governance::entries::{AdapterEntry, AdminPart, Consequences, Epochs, Restart, Rules, shares_needed};
+use synod_governance::limits::{ELECTION_TIMEOUT_MS, SEGMENT_BYTES, STATE_QUOTA_BYTES, TURN_SECONDS};
 use synod_governance::protocol::Feature;
 use synod_governance::view::{BondList, ConstitutionView};
 use synod_governance::{AddActor, Constitution, PolicyKey, Role};
@@ -68,6 +68,23 @@ pub(crate) async fn page(console: &Console) -> Reply {
 
 pub(crate) async fn file(console: &Console) -> Reply {
     Ok(response::download("constitution.toml", to_toml(&InForce::agreed(console).await?.constitution)))
+}
+
+/// The value that applies while members have set none, for the setting with the name `what` in a difference of constitutions.
+pub(crate) fn default_value(constitution: &Constitution, what: &str) -> Option<String> {
+    let unset = Constitution::named(constitution.network.name.clone());
+    let defaults = Constitution {
+        rules: Some(Rules::default()),
+        epochs: Some(Epochs::default()),
+        state_quota_bytes: Some(STATE_QUOTA_BYTES),
+        restart: Some(Restart::default()),
+        consequences: Some(Consequences::default()),
+        election_timeout_ms: Some(ELECTION_TIMEOUT_MS),
+        turn_seconds: Some(TURN_SECONDS),
+        segment_bytes: Some(SEGMENT_BYTES),
+        ..unset.clone()
+    };
+    diff(&unset, &defaults).into_iter().find(|change| change.what == what)?.after
 }
 
 /// The parts of a constitution, for the console and for audits.
@@ -174,6 +191,13 @@ impl<'c> Sections<'c> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn settings_have_their_default_values() {
+        let constitution = Constitution::named(synod_governance::bounded::Name::new("net").unwrap());
+        assert_eq!(default_value(&constitution, "leaders' turn"), Some(format!("{TURN_SECONDS} s")));
+        assert_eq!(default_value(&constitution, "nodes' lease"), None);
+    }
 
     #[test]
     fn an_unreadable_constitution_names_its_cause() {

@@ -5,6 +5,7 @@ use std::fmt::Display;
 use alloy_primitives::U256;
 use alloy_primitives::utils::format_ether;
 use synod_describe::events;
+use synod_describe::proposal::duration;
 use synod_types::Time;
 
 /// `1,234,567`.
@@ -50,9 +51,42 @@ pub fn size(bytes: u64) -> String {
     format!("{} {unit}", grouped(bytes >> shift))
 }
 
+/// Adds a larger unit to the seconds and bytes in a text of governance: `7200 s (2 hours)`. The exact number stays.
+pub fn with_units(text: &str) -> String {
+    let words: Vec<&str> = text.split(' ').collect();
+    let mut shown = Vec::new();
+    for (place, word) in words.iter().enumerate() {
+        let bare = word.trim_end_matches(',');
+        let number = |text: &str, min: u64| text.parse::<u64>().ok().filter(|number| *number >= min);
+        let larger = match (&words[..place], bare) {
+            ([.., seconds], "s") => number(seconds, 120).map(duration),
+            ([.., bytes], "bytes") => number(bytes, 1_024).map(size),
+            ([.., key, "="], seconds) if key.ends_with("_seconds") => number(seconds, 120).map(duration),
+            _ => None,
+        };
+        shown.push(match larger {
+            Some(larger) => format!("{bare} ({larger}){}", &word[bare.len()..]),
+            None => (*word).to_owned(),
+        });
+    }
+    shown.join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn periods_and_sizes_get_larger_units() {
+        let rows = [
+            ("set proposals' expiry: 1209600 s", "set proposals' expiry: 1209600 s (14 days)"),
+            ("2147483648 bytes, the default", "2147483648 bytes (2 GiB), the default"),
+            ("{ period_seconds = 7200, wait_seconds = 5 }", "{ period_seconds = 7200 (2 hours), wait_seconds = 5 }"),
+        ];
+        for (text, expected) in rows {
+            assert_eq!(with_units(text), expected);
+        }
+    }
 
     #[test]
     fn values_are_readable() {

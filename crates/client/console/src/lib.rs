@@ -31,7 +31,7 @@ use tokio::time::timeout;
 pub use abi::{AbiRefused, Abis};
 pub use audit::{AuditReport, AuditedTransaction};
 pub use response::{Body, Response, is_same_origin};
-use response::{Form, Problem, Reply};
+use response::{Form, Problem, Reply, WayBack};
 pub use sandbox::Sandbox;
 
 /// The optional parts of a console.
@@ -142,10 +142,13 @@ impl Console {
 
     async fn post(&self, path: &[&str], form: &Form) -> Reply {
         match (path, &self.options.sandbox) {
-            (["proposals", id, "ballot"], _) => proposals::vote(self, response::parse(id)?, form).await,
+            (["proposals", id, "ballot"], _) => {
+                let id = response::parse(id)?;
+                proposals::vote(self, id, form).await.map_err(|problem| problem.with_way_back(WayBack::Proposal(id)))
+            }
             (["ledger", instance, "transactions", hash, "audit"], _) => {
                 let _turn = self.pages.acquire().await.expect("the semaphore is never closed");
-                ledger::audit(self, instance, response::parse(hash)?).await
+                ledger::audit(self, instance, response::parse(hash)?, form).await
             }
             (["sandbox", control], Some(sandbox)) => sandbox::control(self, &**sandbox, control).await,
             _ => Err(Problem::no_such_page()),

@@ -16,7 +16,7 @@ use synod_governance::view::{BallotView, ProposalView, RequestResult, Summary};
 use synod_governance::{Action, Choice, Constitution, Request, Role, Statement, Verdict};
 use synod_types::NodeId;
 
-use crate::constitution::InForce;
+use crate::constitution::{InForce, default_value};
 use crate::response::{self, Form, Problem, Reply};
 use crate::{Console, Page, format};
 
@@ -167,7 +167,7 @@ pub(crate) async fn one(console: &Console, id: u64) -> Reply {
     if status == "open" {
         let body = check_proposal(&view, &in_force.network).map_err(do_not_vote)?;
         let changes = match governance.dry_run(&body.actions).await {
-            Ok(answer) => Ok(answer.view.changes),
+            Ok(answer) => Ok(answer.view.changes.into_iter().map(|change| readable(change, constitution)).collect()),
             Err(GovernanceError::Refused(refusal)) => Err(with_names(&refusal.message, constitution)),
             Err(error) => return Err(error.into()),
         };
@@ -178,6 +178,20 @@ pub(crate) async fn one(console: &Console, id: u64) -> Reply {
     let page = console.page("proposals", format!("Proposal {id}"));
     let silent = &in_force.silent;
     Ok(response::html(&ProposalPage { page, view: &view, constitution, silent, status, open, settings }))
+}
+
+/// Adds the default value of a setting that had none or gets none, and units for people.
+fn readable(Change { what, before, after }: Change, constitution: &Constitution) -> Change {
+    let shown = |value: Option<String>| {
+        let value = value.or_else(|| Some(format!("{}, the default", default_value(constitution, &what)?)));
+        value.as_deref().map(format::with_units)
+    };
+    Change { before: shown(before), after: shown(after), what }
+}
+
+/// A line of the summary of a proposal.
+fn summary_line(line: &str, constitution: &Constitution) -> String {
+    format::with_units(&with_names(line, constitution))
 }
 
 /// The complete actions of an open proposal, checked against its digest. The page shortens long values.
@@ -197,7 +211,7 @@ async fn open_proposal(console: &Console, id: u64) -> Result<ProposalView, Probl
     let view = Governance::on(console.governance()).proposal(id).await?.view;
     if view.decision.is_some() {
         let closed = format!("proposal {id} is closed: {}", view.summary.status.to_lowercase());
-        return Err(Problem::new(StatusCode::CONFLICT, closed, "it takes no more votes; reload it"));
+        return Err(Problem::new(StatusCode::CONFLICT, closed, "it takes no more votes"));
     }
     Ok(view)
 }

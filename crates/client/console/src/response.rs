@@ -30,6 +30,18 @@ pub(crate) struct Problem {
     status: StatusCode,
     pub message: String,
     hint: String,
+    way_back: Option<WayBack>,
+}
+
+/// How the user continues from the page of a problem.
+#[derive(Debug)]
+pub(crate) enum WayBack {
+    Proposal(u64),
+    /// The search box of the page at `path`, with the text that has failed.
+    Search {
+        path: String,
+        query: String,
+    },
 }
 
 #[derive(Template)]
@@ -41,7 +53,20 @@ struct ProblemPage<'p> {
 
 impl Problem {
     pub fn new(status: StatusCode, message: impl Display, hint: impl Into<String>) -> Self {
-        Self { status, message: message.to_string(), hint: hint.into() }
+        Self { status, message: message.to_string(), hint: hint.into(), way_back: None }
+    }
+
+    /// A request has taken more work than nodes allow.
+    pub fn limit(message: String) -> Self {
+        Self::new(StatusCode::UNPROCESSABLE_ENTITY, message, "search for a transaction or a contract instead")
+    }
+
+    pub fn is_limit(&self) -> bool {
+        self.status == StatusCode::UNPROCESSABLE_ENTITY
+    }
+
+    pub fn with_way_back(self, way_back: WayBack) -> Self {
+        Self { way_back: Some(way_back), ..self }
     }
 
     pub fn no_such_page() -> Self {

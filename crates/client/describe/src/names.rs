@@ -2,8 +2,14 @@
 
 use synod_governance::Constitution;
 
-/// Replaces the ids of actors by their names.
+/// Replaces the ids of actors by their names. An ID stays where it follows a name, as in `"Alpha" (ID)`.
 pub fn with_names(text: &str, constitution: &Constitution) -> String {
-    let names = constitution.names().into_iter();
-    names.fold(text.to_owned(), |text, (id, name)| text.replace(&id.to_hex(), &format!("{name:?}")))
+    let mut text = text.to_owned();
+    for (id, name) in constitution.names() {
+        let id = id.to_hex();
+        let after_name = format!("\" ({id})");
+        let parts: Vec<_> = text.split(&after_name).map(|part| part.replace(&id, &format!("{name:?}"))).collect();
+        text = parts.join(&after_name);
+    }
+    text
 }

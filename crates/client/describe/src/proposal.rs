@@ -130,10 +130,28 @@ pub fn proposal(view: &ProposalView, body: Option<&ProposalBody>, constitution: 
 /// What an [outdated](ProposalView::is_outdated) proposal means for its voters.
 pub const OUTDATED: &str = "a setting that it replaces has changed since, so the next ballot makes it fail";
 
-/// The stored reason of a failed proposal, which is a code and the place of an action. Explains the code of an outdated proposal.
+/// Explains the stored reason of a failed proposal, which is only a code and the place of an action.
 pub fn reason_in_words(stored: &str) -> String {
+    let (code, place) = match stored.split_once(": ") {
+        Some((code, place)) => (code, format!("{place}: ")),
+        None => (stored, String::new()),
+    };
+    let Some(hint) = Reason::hint_of(code) else { return stored.to_owned() };
     let outdated = Reason::SettingsChanged;
-    if stored.starts_with(outdated.code()) { format!("{stored}: {outdated}") } else { stored.to_owned() }
+    let cause = if code == outdated.code() { outdated.to_string() } else { words_of(code) };
+    format!("{place}{cause} ({code}); {hint}")
+}
+
+/// `name taken`, from `NameTaken`.
+fn words_of(code: &str) -> String {
+    let mut words = String::new();
+    for letter in code.chars() {
+        if letter.is_ascii_uppercase() && !words.is_empty() {
+            words.push(' ');
+        }
+        words.push(letter.to_ascii_lowercase());
+    }
+    words
 }
 
 /// The actions and the proposer of a proposal. With `body`, which was checked, the actions are complete.
@@ -270,6 +288,18 @@ mod tests {
             [(0, "0 seconds"), (119, "119 seconds"), (120, "2 minutes"), (7_199, "120 minutes"), (604_799, "7 days")];
         for (seconds, text) in rows {
             assert_eq!(duration(seconds), text);
+        }
+    }
+
+    #[test]
+    fn stored_reasons_are_explained() {
+        let rows = [
+            ("NameTaken: action 1", "action 1: name taken (NameTaken); choose a unique name"),
+            ("NoVoter", "no voter (NoVoter); add a node without the role validator"),
+            ("OfALaterRelease: action 2", "OfALaterRelease: action 2"),
+        ];
+        for (stored, expected) in rows {
+            assert_eq!(reason_in_words(stored), expected);
         }
     }
 

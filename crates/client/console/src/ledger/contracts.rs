@@ -235,8 +235,8 @@ mod tests {
 
     fn log(topics: &[B256], data: &[u8]) -> Log {
         let log = json!({
-            "blockNumber": "0x1", "transactionHash": B256::ZERO, "logIndex": "0x0", "address": Address::ZERO,
-            "topics": topics, "data": Bytes::copy_from_slice(data),
+            "blockNumber": "0x1", "transactionHash": B256::ZERO, "transactionIndex": "0x0", "logIndex": "0x0",
+            "address": Address::ZERO, "topics": topics, "data": Bytes::copy_from_slice(data),
         });
         serde_json::from_value(log).unwrap()
     }

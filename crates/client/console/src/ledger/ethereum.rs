@@ -1,20 +1,20 @@
 //! The blocks, transactions and addresses of an Ethereum instance.
 
-use std::cmp::Reverse;
-use std::ops::RangeInclusive;
+use std::ops::Range;
 
 use alloy_primitives::{Address, B256, Bytes, U64, U256, hex};
 use askama::Template;
 use http::StatusCode;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use synod_types::Seqno;
 
 use super::Receipt;
-use super::contracts::{Audience, Contracts, TRANSFER, is_transfer};
+use super::contracts::{Audience, Contracts};
+use super::events::{Events, Selection};
 use super::rpc::{self, Block, Chain, Log, Transaction};
 use crate::abi::Decoded;
-use crate::response::{self, Problem, Reply};
+use crate::response::{self, Form, Problem, Reply};
 use crate::{Page, format};
 
 pub async fn latest(chain: &Chain<'_>, before: Option<u64>) -> Reply {
@@ -24,31 +24,43 @@ pub async fn latest(chain: &Chain<'_>, before: Option<u64>) -> Reply {
         page: Page<'p>,
         chain: &'p Chain<'p>,
         head: u64,
+        first_available: u64,
         /// Those with transactions, newest first like the other lists.
         blocks: Vec<Block>,
         transactions: Vec<Transaction>,
-        transfers: LatestLogs,
+        transfers: Events,
         contracts: Contracts,
         older: Option<u64>,
     }
-    let head = chain.head().await?;
-    let last = before.map_or(head, |before| head.min(before.saturating_sub(1)));
-    let (blocks, older) = latest_blocks(chain, last).await?;
+    let available = chain.available_blocks().await?;
+    let first_available = available.start;
+    let head = available.end.saturating_sub(1);
+    let end = available.end.min(before.unwrap_or(u64::MAX));
+    let (blocks, older) = latest_blocks(chain, first_available..end).await?;
     let newest_first = blocks.iter().flat_map(|block| block.transactions.iter().rev());
     let hashes: Vec<_> = newest_first.take(LATEST_ROWS).copied().collect();
     let transactions = chain.transactions(&hashes).await?;
-    let range = last.saturating_sub(TRANSFER_BLOCKS_MAX - 1)..=last;
-    let filters = |from, to| vec![json!({"fromBlock": from, "toBlock": to, "topics": [TRANSFER]})];
-    let transfers = latest_logs(chain, (filters, is_transfer), range, LATEST_ROWS).await;
+    let recent = end.saturating_sub(TRANSFER_BLOCKS_MAX).max(first_available)..end;
+    let transfers = Events::find(chain, Selection::Transfers, recent, None, LATEST_ROWS).await;
     let contracts = Contracts::of(chain, &transfers.logs).await;
     let page = chain.page("Ledger");
-    Ok(response::html(&LatestPage { page, chain, head, blocks, transactions, transfers, contracts, older }))
+    Ok(response::html(&LatestPage {
+        page,
+        chain,
+        head,
+        first_available,
+        blocks,
+        transactions,
+        transfers,
+        contracts,
+        older,
+    }))
 }
 
-/// The newest blocks with transactions up to the block `last`, and the block before which the next page continues.
-async fn latest_blocks(chain: &Chain<'_>, last: u64) -> Result<(Vec<Block>, Option<u64>), Problem> {
+/// The newest blocks with transactions in `range`, and the block before which the next page continues.
+async fn latest_blocks(chain: &Chain<'_>, range: Range<u64>) -> Result<(Vec<Block>, Option<u64>), Problem> {
     let mut found = Vec::new();
-    let mut numbers = (0..=last).rev();
+    let mut numbers = range.clone().rev();
     // On a busy network, the first few blocks fill the page, and each of them is large.
     for count in [LATEST_ROWS, SEARCHED_BLOCKS_MAX] {
         let blocks = chain.blocks(numbers.by_ref().take(count)).await?;
@@ -59,7 +71,7 @@ async fn latest_blocks(chain: &Chain<'_>, last: u64) -> Result<(Vec<Block>, Opti
         if found.len() >= LATEST_ROWS {
             found.truncate(LATEST_ROWS);
             let oldest: u64 = found[LATEST_ROWS - 1].number.to();
-            return Ok((found, (oldest > 0).then_some(oldest)));
+            return Ok((found, (oldest > range.start).then_some(oldest)));
         }
     }
     Ok((found, numbers.next().map(|unsearched| unsearched + 1)))
@@ -73,6 +85,7 @@ pub async fn block(chain: &Chain<'_>, number: u64, from: usize) -> Reply {
         page: Page<'p>,
         chain: &'p Chain<'p>,
         number: u64,
+        has_parent: bool,
         block: &'p Block,
         transactions: Vec<Transaction>,
         more: Option<usize>,
@@ -80,15 +93,16 @@ pub async fn block(chain: &Chain<'_>, number: u64, from: usize) -> Reply {
     let block: Option<Block> = chain.call("eth_getBlockByNumber", (U64::from(number), false)).await?;
     let block =
         block.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "there is no such block", "check the number"))?;
-    let rest = block.transactions.get(from..).unwrap_or_default();
-    let transactions = chain.transactions(&rest[..rest.len().min(ROWS)]).await?;
-    let more = (rest.len() > ROWS).then(|| from + ROWS);
+    let (hashes, more) = page_of(&block.transactions, from);
+    let transactions = chain.transactions(hashes).await?;
+    let has_parent = number > chain.available_blocks().await?.start;
     let page = chain.page(format!("Block {}", format::grouped(number)));
-    Ok(response::html(&BlockPage { page, chain, number, block: &block, transactions, more }))
+    Ok(response::html(&BlockPage { page, chain, number, has_parent, block: &block, transactions, more }))
 }
 
-/// A transaction as `source` returns it. That is `chain`, or the same instance with the rights of an auditor.
-pub async fn transaction(chain: &Chain<'_>, source: &Chain<'_>, hash: B256) -> Reply {
+/// A transaction as `source` returns it, with its events from the index `from` on. The source is `chain`, or the same instance with the
+/// rights of an auditor.
+pub async fn transaction(chain: &Chain<'_>, source: &Chain<'_>, hash: B256, from: usize) -> Reply {
     #[derive(Template)]
     #[template(path = "transaction.html")]
     struct TransactionPage<'p> {
@@ -98,7 +112,9 @@ pub async fn transaction(chain: &Chain<'_>, source: &Chain<'_>, hash: B256) -> R
         /// `None` if the identity may read only some events.
         transaction: Option<Transaction>,
         timestamp: Option<U64>,
-        result: rpc::Receipt,
+        result: &'p rpc::Receipt,
+        logs: &'p [Log],
+        more: Option<usize>,
         contracts: Contracts,
         is_audit: bool,
         failure: Option<String>,
@@ -116,7 +132,8 @@ pub async fn transaction(chain: &Chain<'_>, source: &Chain<'_>, hash: B256) -> R
     let transaction: Option<Transaction> = source.call("eth_getTransactionByHash", [hash]).await?;
     let timestamp = transaction.as_ref().and_then(|transaction| transaction.block_timestamp);
     let transaction = transaction.filter(|transaction| !transaction.is_blank());
-    let contracts = Contracts::of(chain, &result.logs[..result.logs.len().min(ROWS)]).await;
+    let (logs, more) = page_of(&result.logs, from);
+    let contracts = Contracts::of(chain, logs).await;
     let failure = if result.status == Some(U64::ZERO) { source.failure(hash).await } else { None };
     let mut receipt = None;
     if let Some(seqno) = chain.call::<Option<U64>>("synod_getSeqno", [hash]).await? {
@@ -131,7 +148,9 @@ pub async fn transaction(chain: &Chain<'_>, source: &Chain<'_>, hash: B256) -> R
         hash,
         transaction,
         timestamp,
-        result,
+        result: &result,
+        logs,
+        more,
         contracts,
         is_audit,
         failure,
@@ -154,7 +173,8 @@ fn offer_audit(chain: &Chain<'_>, hash: B256) -> response::Response {
     response
 }
 
-pub async fn address(chain: &Chain<'_>, address: Address) -> Reply {
+/// An account or a contract, with one page of its events.
+pub async fn address(chain: &Chain<'_>, address: Address, query: &Form) -> Reply {
     #[derive(Template)]
     #[template(path = "address.html")]
     struct AddressPage<'p> {
@@ -165,7 +185,12 @@ pub async fn address(chain: &Chain<'_>, address: Address) -> Reply {
         balance: Option<U256>,
         nonce: U64,
         code: Bytes,
-        latest: LatestLogs,
+        events: Events,
+        /// Whether the events are those that the address has emitted, and not those that name it.
+        is_emitter: bool,
+        /// The token to whose transfers the list is limited, or an empty text.
+        token: String,
+        first_available: u64,
         contracts: Contracts,
     }
     let nonce = chain.call("eth_getTransactionCount", (address, "latest")).await?;
@@ -173,57 +198,35 @@ pub async fn address(chain: &Chain<'_>, address: Address) -> Reply {
     let balance = chain.try_each::<U256>("eth_getBalance", vec![(address, "latest")]).await.pop().flatten();
     // A hidden balance is an error. Before revision 5, it is zero.
     let balance = balance.filter(|balance| !(chain.is_confidential && code.is_empty() && balance.is_zero()));
-    let word = address.into_word();
-    let filters = |from, to| {
-        vec![
-            json!({"fromBlock": from, "toBlock": to, "address": address}),
-            json!({"fromBlock": from, "toBlock": to, "topics": [null, word]}),
-            json!({"fromBlock": from, "toBlock": to, "topics": [null, null, word]}),
-        ]
-    };
-    let latest = latest_logs(chain, (filters, |_| true), 0..=chain.head().await?, ROWS).await;
-    let contracts = Contracts::of(chain, &latest.logs).await;
-    let page = chain.page(format!("Address {}", format::short(address)));
-    Ok(response::html(&AddressPage { page, chain, address, balance, nonce, code, latest, contracts }))
-}
-
-struct LatestLogs {
-    /// Newest first.
-    logs: Vec<Log>,
-    /// The first block that was searched.
-    since: u64,
-    /// Why older blocks could not be searched, such as too many logs.
-    stopped: Option<String>,
-}
-
-/// The newest `rows` logs of `blocks` that match one of the `filters` for a range, and that the page shows. The searched range grows until the page is full, because nodes
-/// return the logs of a range all at once.
-async fn latest_logs(
-    chain: &Chain<'_>,
-    (filters, is_shown): (impl Fn(U64, U64) -> Vec<Value>, fn(&Log) -> bool),
-    blocks: RangeInclusive<u64>,
-    rows: usize,
-) -> LatestLogs {
-    let mut latest = LatestLogs { logs: Vec::new(), since: blocks.end().saturating_add(1), stopped: None };
-    let mut count = 1_u64;
-    while latest.logs.len() < rows && latest.since > *blocks.start() {
-        let from = latest.since.saturating_sub(count).max(*blocks.start());
-        let queries: Vec<_> =
-            filters(U64::from(from), U64::from(latest.since - 1)).into_iter().map(|filter| [filter]).collect();
-        match chain.batch::<Vec<Log>>("eth_getLogs", queries).await {
-            Ok(found) => latest.logs.extend(found.into_iter().flatten().filter(is_shown)),
-            Err(problem) => {
-                latest.stopped = Some(problem.message);
-                break;
-            }
+    let is_emitter = !code.is_empty() && query.text("events") != "naming";
+    let token = query.text("token").trim();
+    let selection = match token.parse() {
+        Ok(token) => Selection::Statement { token, holder: address },
+        Err(_) if !token.is_empty() => {
+            let hint = "give the address of the token's contract";
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "the token is not an address", hint));
         }
-        latest.since = from;
-        count = count.saturating_mul(8);
-    }
-    latest.logs.sort_by_key(|log| Reverse((log.block_number, log.log_index)));
-    latest.logs.dedup_by_key(|log| (log.block_number, log.log_index));
-    latest.logs.truncate(rows);
-    latest
+        Err(_) if is_emitter => Selection::EmittedBy(address),
+        Err(_) => Selection::Naming(address),
+    };
+    let available = chain.available_blocks().await?;
+    let first_available = available.start;
+    let events = Events::find(chain, selection, available, query.optional("before")?, ROWS).await;
+    let contracts = Contracts::of(chain, &events.logs).await;
+    let page = chain.page(format!("Address {}", format::short(address)));
+    Ok(response::html(&AddressPage {
+        page,
+        chain,
+        address,
+        balance,
+        nonce,
+        code,
+        events,
+        is_emitter,
+        token: token.to_owned(),
+        first_available,
+        contracts,
+    }))
 }
 
 impl Chain<'_> {
@@ -241,11 +244,7 @@ impl Chain<'_> {
         self.is_confidential && self.console.roster.get().is_auditor(&self.console.client)
     }
 
-    async fn head(&self) -> Result<u64, Problem> {
-        Ok(self.call::<U64>("eth_blockNumber", [(); 0]).await?.to())
-    }
-
-    /// An imported chain may begin at any block, so some may be missing.
+    /// An import may skip blocks, so some may be missing.
     async fn blocks(&self, numbers: impl Iterator<Item = u64>) -> Result<Vec<Block>, Problem> {
         let params: Vec<_> = numbers.map(|number| (U64::from(number), false)).collect();
         Ok(self.batch::<Option<_>>("eth_getBlockByNumber", params).await?.into_iter().flatten().collect())
@@ -301,6 +300,12 @@ impl Chain<'_> {
     fn decode_event(&self, log: &Log) -> Option<Decoded> {
         self.console.options.abis.event(&log.topics, &log.data)
     }
+}
+
+/// The rows of a page that begins at the index `from`, and the index at which the next page begins.
+fn page_of<T>(all: &[T], from: usize) -> (&[T], Option<usize>) {
+    let rest = all.get(from..).unwrap_or_default();
+    (&rest[..rest.len().min(ROWS)], (rest.len() > ROWS).then(|| from + ROWS))
 }
 
 fn block_time(block: &Block) -> String {

@@ -1,5 +1,7 @@
 //! Ethereum's JSON-RPC, as far as the console reads it.
 
+use std::ops::Range;
+
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
 use http::StatusCode;
 use serde::de::DeserializeOwned;
@@ -17,6 +19,8 @@ pub struct Chain<'c> {
     pub console: &'c Console,
     pub name: String,
     pub is_confidential: bool,
+    /// False for an import that has not closed a block yet.
+    pub has_blocks: bool,
     /// The names of all instances.
     pub instances: Vec<String>,
     /// Whether calls use the rights of an auditor. The ledger records each such request.
@@ -75,6 +79,7 @@ pub struct Log {
     /// Seconds since 1970.
     pub block_timestamp: Option<U64>,
     pub transaction_hash: B256,
+    pub transaction_index: U64,
     pub log_index: U64,
     pub address: Address,
     pub topics: Vec<B256>,
@@ -93,6 +98,7 @@ impl<'c> Chain<'c> {
             name: String,
             kind: String,
             policy: String,
+            head: Option<u64>,
         }
         // Older state suffices, so that the page also opens without a quorum.
         let response = console.client.send(Request::get("/app/evm/").at_least(TxId::default())).await?;
@@ -107,8 +113,32 @@ impl<'c> Chain<'c> {
             return name.map_or(Ok(None), |_| Err(Problem::no_such_page()));
         };
         let (name, is_confidential) = (found.name.clone(), found.policy == "confidential");
+        let has_blocks = found.head.is_some();
         let instances = instances.into_iter().map(|instance| instance.name).collect();
-        Ok(Some(Self { console, name, is_confidential, instances, is_audit: false }))
+        Ok(Some(Self { console, name, is_confidential, has_blocks, instances, is_audit: false }))
+    }
+
+    /// The numbers of the blocks that nodes still have. A chain begins later than at 0 after a deletion, or if its import did.
+    pub async fn available_blocks(&self) -> Result<Range<u64>, Problem> {
+        #[derive(Deserialize)]
+        struct Capabilities {
+            head: Head,
+            blocks: Resource,
+        }
+        #[derive(Deserialize)]
+        struct Head {
+            number: U64,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Resource {
+            oldest_block: U64,
+        }
+        if !self.has_blocks {
+            return Ok(0..0);
+        }
+        let Capabilities { head, blocks } = self.call("eth_capabilities", [(); 0]).await?;
+        Ok(blocks.oldest_block.to()..head.number.to::<u64>().saturating_add(1))
     }
 
     /// Calls a method. `params` is a tuple or an array.
@@ -148,6 +178,7 @@ impl<'c> Chain<'c> {
         }
         #[derive(Deserialize)]
         struct RpcError {
+            code: i32,
             message: String,
         }
         let call = |(id, params)| json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params});
@@ -163,7 +194,11 @@ impl<'c> Chain<'c> {
         }
         answers.sort_by_key(|answer| answer.id);
         let result = |Answer { result, error, .. }| match error {
-            Some(RpcError { message }) => {
+            Some(RpcError { code: PRUNED, message }) => {
+                Err(Problem::new(StatusCode::GONE, message, "nodes delete blocks after the retention period"))
+            }
+            Some(RpcError { code: LIMIT_EXCEEDED, message }) => Err(Problem::limit(message)),
+            Some(RpcError { message, .. }) => {
                 Err(Problem::new(StatusCode::BAD_GATEWAY, format!("{method} failed: {message}"), RETRY))
             }
             None => serde_json::from_value(result).map_err(Problem::invalid_response),
@@ -182,5 +217,9 @@ fn parse<T: DeserializeOwned>(response: &synod_client::Response) -> Result<T, Pr
 
 /// The value `r` in the signature of a blank transaction. No point of the curve has this x, so no real signature has it.
 const BLANK_SIGNATURE_R: u8 = 5;
+
+/// The codes of JSON-RPC for deleted history, and for a request that takes too much work.
+const PRUNED: i32 = 4_444;
+const LIMIT_EXCEEDED: i32 = -32_005;
 
 const RETRY: &str = "reload the page";

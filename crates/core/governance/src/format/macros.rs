@@ -91,6 +91,14 @@ macro_rules! coded {
                     $( Self::$variant $( { $( $field: _, )* } )? => $hint, )*
                 }
             }
+
+            /// The hint of the reason with this code.
+            pub fn hint_of(code: &str) -> Option<&'static str> {
+                match code {
+                    $( stringify!($variant) => Some($hint), )*
+                    _ => None,
+                }
+            }
         }
     };
 }
