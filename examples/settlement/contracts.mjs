@@ -28,9 +28,8 @@ export const ethers = load("ethers");
  * @property {(contract: Contract, name: string, ...args: unknown[]) => Promise<Receipt>} execute Sends a transaction from the Safe.
  */
 
-/** How a node refuses a call on the latest state, and one on an old state. */
+/** How a node refuses a call. */
 const ACCESS_REFUSED = /access rules: /;
-export const OLD_STATE_REFUSED = /a call on an old state/;
 
 const T_REX = "@tokenysolutions/t-rex/artifacts/contracts";
 const ONCHAIN_ID = "@onchain-id/solidity/artifacts/contracts";
@@ -128,7 +127,7 @@ export async function newSafe(owner) {
  */
 export function orRefused(call) {
   return call.catch((error) => {
-    if (!ACCESS_REFUSED.test(reasonOf(error)) && !OLD_STATE_REFUSED.test(reasonOf(error))) throw error;
+    if (!ACCESS_REFUSED.test(reasonOf(error))) throw error;
     return /** @type {const} */ ("refused");
   });
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { nameReader } from "../../contracts/index.js";
-import { confirmed, connect, deploy, ethers, newSafe, newUser, OLD_STATE_REFUSED, orRefused, refusal } from "./contracts.mjs";
+import { confirmed, connect, deploy, ethers, newSafe, newUser, orRefused, refusal } from "./contracts.mjs";
 import { admitInvestor, deployMarket, protectMarket } from "./market.mjs";
 import { actorId, decide, run, say, show, startGateway, stopGateways, variables } from "./network.mjs";
 import { askForPosition, askThroughSafe, offerUnlistedToken, searchLogs } from "./rival.mjs";
@@ -179,7 +179,7 @@ async function payCoupon() {
     await safe.execute(cash, "transfer", holder.address, position * COUPON_PER_BOND);
     say(`${holder.address} held ${position} bonds, and gets ${ethers.formatEther(position * COUPON_PER_BOND)} EUR`);
   }
-  await refusal(bond.connect(rival.wallet).balanceOf(seller.address, atRecordDate), OLD_STATE_REFUSED);
+  await refusal(bond.connect(rival.wallet).balanceOf(seller.address, atRecordDate));
   assert.equal(await unlisted.balanceOf(rival.address, atRecordDate), 700n, "a closed token has old balances too");
 
   // The owner's login as the Safe also shows the Safe's own cash, and the payment with which it was funded.

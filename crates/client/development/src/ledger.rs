@@ -22,8 +22,6 @@ const EVM: AdapterId = AdapterId(0);
 pub(crate) struct Ledger {
     kit: AdapterKit,
     worker: Worker,
-    /// The cached result of [`Self::after_latest_block`].
-    after_latest_block: Option<State>,
 }
 
 /// A request that the adapter has planned.
@@ -47,7 +45,7 @@ impl Ledger {
         let genesis = Worker::genesis(&kits, &[(EVM, settings.to_string().as_bytes())])?;
         let worker = Worker::new(&kits);
         let [kit] = kits;
-        let mut ledger = Self { kit, worker, after_latest_block: None };
+        let mut ledger = Self { kit, worker };
         ledger.apply(&genesis);
         ledger.commit();
         Ok(ledger)
@@ -65,20 +63,6 @@ impl Ledger {
 
     pub(crate) fn head(&self) -> Head {
         development::head(self.state())
-    }
-
-    /// The state with one more block, which is empty and has the same time.
-    ///
-    /// The adapter runs a call on the latest state in the next block. In this state, it can run one in the latest block itself.
-    pub(crate) fn after_latest_block(&mut self) -> State {
-        if let Some(state) = &self.after_latest_block {
-            return state.clone();
-        }
-        let state = self.preview(|ledger| {
-            ledger.add_empty_block(at_second(ledger.head().timestamp));
-            ledger.state().clone()
-        });
-        self.after_latest_block.insert(state).clone()
     }
 
     /// Plans a method for the instance. `credential` is the rest of the path.
@@ -126,7 +110,6 @@ impl Ledger {
 
     pub(crate) fn commit(&mut self) {
         self.worker.handle(ToWorker::Commit { upto: self.seqno() });
-        self.after_latest_block = None;
     }
 
     /// Drops the uncommitted changes.
@@ -149,7 +132,6 @@ impl Ledger {
     pub(crate) fn restore(&mut self, snapshot: WorkerSnapshot) {
         self.worker = Worker::new(std::slice::from_ref(&self.kit));
         self.worker.handle(ToWorker::Restore(snapshot));
-        self.after_latest_block = None;
     }
 
     fn next_block(&self, time: Time) -> BlockEnv {

@@ -158,6 +158,8 @@ pub(crate) struct PublicState<'a> {
     pub(crate) sender: Address,
     /// If set, a call ends the whole run with this error.
     pub(crate) refusal: Option<&'static str>,
+    /// The earliest time that public contracts and their tables see, so that a read in an earlier block gets no expired right.
+    pub(crate) time_min: u64,
 }
 
 impl fmt::Debug for PublicState<'_> {

@@ -87,7 +87,8 @@ impl PublicState<'_> {
         let Some(available) = inputs.gas_limit.checked_sub(price) else {
             return Ok((halted(InstructionResult::OutOfGas), 0));
         };
-        let (mut cfg, block, data) = (context.cfg().clone(), context.block().clone(), inputs.input.bytes(context));
+        let (mut cfg, mut block, data) = (context.cfg().clone(), context.block().clone(), inputs.input.bytes(context));
+        block.timestamp = block.timestamp.max(U256::from(self.time_min));
         let outer = context.chain_mut();
         let kind = TxKind::Call(inputs.bytecode_address);
         let tx = TxEnv { caller: self.sender, kind, data, chain_id: None, ..TxEnv::default() };

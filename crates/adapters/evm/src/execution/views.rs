@@ -69,6 +69,11 @@ impl Views {
         self.watched.push(Watched { call, use_count });
     }
 
+    /// Whether any call is watched.
+    pub(crate) const fn is_watching(&self) -> bool {
+        !self.watched.is_empty()
+    }
+
     /// Notes that `contract` reads its storage, or that its callee looks at who is calling.
     pub(super) fn note_use(&mut self, contract: Address) {
         if let Some(count) = self.use_counts.get_mut(&contract) {

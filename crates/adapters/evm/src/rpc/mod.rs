@@ -9,9 +9,10 @@
 //! | layer | files |
 //! |---|---|
 //! | planning and dispatch | `plan`, `quorum`, `methods` |
-//! | methods | `access`, `advice`, `blind`, `check`, `config`, `estimate`, `event_proofs`, `failure`, `feed`, `fees`, `logs`, `next`, `prepare`, `privacy`, `private_contracts`, `raw`, `simulate`, `record_date`, `simulate_blocks`, `standards`, `trace`, `trial`, `upgrades`, and `pending` for gateways |
+//! | methods | `access`, `advice`, `blind`, `capabilities`, `check`, `config`, `estimate`, `event_proofs`, `failure`, `feed`, `fees`, `logs`, `next`, `prepare`, `privacy`, `private_contracts`, `raw`, `simulate`, `simulate_blocks`, `standards`, `trace`, `trial`, `upgrades`, and `pending` for gateways |
 //! | what a search for logs looks up | `holder_search`, `open_search` |
 //! | parts of responses | `render`, `trie`, `outer_call`, `refusals`, `transfers` |
+//! | calls in earlier blocks | `named_block`, `expiry`, `record_date`, `frame_reads` |
 //! | unsigned calls | `multicall`, `simulation`, `call_object`, `authorizations`, `signed_query`, `overrides` |
 //! | one snapshot, as one viewer sees it | `visible`, `allowance`, `rules`, `public_events`, `rule_calls`, `scratch`, `slots`, `reader`, `emitters`, `viewer` |
 //! | messages | `batch`, `params`, `error`, `json` |
@@ -23,20 +24,24 @@ mod authorizations;
 pub(crate) mod batch;
 mod blind;
 mod call_object;
+mod capabilities;
 mod check;
 mod config;
 mod emitters;
 pub(crate) mod error;
 mod estimate;
 mod event_proofs;
+mod expiry;
 mod failure;
 pub(crate) mod feed;
 mod fees;
+mod frame_reads;
 mod holder_search;
 mod json;
 mod logs;
 mod methods;
 mod multicall;
+mod named_block;
 mod next;
 mod open_search;
 mod outer_call;
@@ -79,6 +84,7 @@ use synod_kv::State;
 use synod_worker::{ActorFacts, ContentType, Reply};
 
 use crate::formats::instance::Instance;
+use crate::formats::jsonrpc::id_of_error;
 use crate::state::store::Store;
 use batch::{Batch, Item, Work};
 use error::{Cause, RpcError, not_executed, refused_by_worker};
@@ -111,7 +117,7 @@ pub(crate) fn finish(
         let member = member(&reader, item, &mut own_replies);
         out.push_str(if out.is_empty() { "" } else { "," });
         out.push_str("{\"jsonrpc\":\"2.0\",\"id\":");
-        out.push_str(id);
+        out.push_str(if member.starts_with("\"error\"") { id_of_error(id) } else { id });
         out.push(',');
         out.push_str(&member);
         out.push('}');

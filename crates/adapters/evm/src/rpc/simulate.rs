@@ -14,11 +14,12 @@ use revm_inspectors::access_list::AccessListInspector;
 use super::call_object::CallObject;
 use super::error::RpcError;
 use super::multicall::KeepSender;
+use super::named_block::{self, BatchCaller, Prepared};
 use super::overrides::Overrides;
 use super::params::{BlockId, Quantity64};
 use super::reader::Reader;
-use super::simulation::{Simulation, call_gas_max, is_recent, output};
-use super::{blind, record_date, refusals};
+use super::simulation::{Simulation, call_gas_max, output};
+use super::{blind, refusals};
 
 /// `eth_call`: the output of the call.
 pub(crate) fn call(
@@ -27,15 +28,15 @@ pub(crate) fn call(
     block: BlockId,
     overrides: Overrides,
 ) -> Result<Bytes, RpcError> {
-    let called = if overrides.is_empty() && is_at_record_date(reader, block)? {
-        record_date::call(reader, object, block)
-    } else {
-        Simulation::new(reader, object, block, overrides, call_gas_max(reader.instance)).and_then(run)
-    };
+    let called = named_block::prepare(reader, object, block, overrides, BatchCaller::Sender).and_then(run);
     called.map_err(|error| refusals::explain(reader, error))
 }
 
-fn run(mut simulation: Simulation<'_>) -> Result<Bytes, RpcError> {
+fn run(Prepared { mut simulation, result }: Prepared<'_>) -> Result<Bytes, RpcError> {
+    if let Some(result) = result {
+        simulation.check_balances()?;
+        return output(result);
+    }
     if !simulation.scratch.is_blind {
         let mut keep_sender = KeepSender::of(&simulation)?;
         let result =
@@ -49,15 +50,6 @@ fn run(mut simulation: Simulation<'_>) -> Result<Bytes, RpcError> {
     let result = blind::view(&simulation)?;
     simulation.check_balances()?;
     output(result)
-}
-
-/// Whether the state after the block `id` is too old for an ordinary call of this reader, and the instance has access rules.
-fn is_at_record_date(reader: &Reader<'_>, id: BlockId) -> Result<bool, RpcError> {
-    let is_restricted = reader.viewer().is_ok_and(|viewer| !viewer.sees_all);
-    if !is_restricted || matches!(id, BlockId::Latest | BlockId::Pending) {
-        return Ok(false);
-    }
-    Ok(reader.store.records().options()?.is_some() && !is_recent(reader, id)?)
 }
 
 /// `eth_createAccessList`: the accounts and slots that the call uses, and its result with that list.

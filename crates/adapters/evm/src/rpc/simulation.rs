@@ -56,6 +56,8 @@ pub(super) struct Simulation<'a> {
     unproven: Option<Address>,
     /// Whether a run has met the closed preview of an EntryPoint.
     pub(super) has_refused_preview: Cell<bool>,
+    /// Whether any run has read the time or the number of its block.
+    pub(super) has_read_clock: Cell<bool>,
     /// The contracts that the [committed](Self::commit) calls have created.
     earlier_newcomers: Newcomers,
     /// The same with those of the latest run.
@@ -87,12 +89,13 @@ impl<'a> GateSource<'a> {
     }
 }
 
-/// Which states of a confidential instance a simulation may use.
+/// In which block a simulation runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum StateAge {
-    Recent,
-    /// Only for [`super::record_date`], which checks the call on the latest state too.
-    Any,
+pub(super) enum Timing {
+    /// As a transaction would: on the latest state, in the next block. On a confidential instance, the state and the time are recent.
+    Present,
+    /// In the block that the request names, however old. Only for [`super::named_block`], which checks the caller's rights.
+    NamedBlock,
 }
 
 /// The owned form of a [`PublicState`].
@@ -101,6 +104,7 @@ struct PublicContracts<'a> {
     latest: Store<'a, State>,
     sender: Address,
     refusal: Option<&'static str>,
+    time_min: u64,
 }
 
 /// What an inspector sees.
@@ -114,14 +118,14 @@ impl<'a> Simulation<'a> {
         overrides: Overrides,
         gas_max: u64,
     ) -> Result<Self, RpcError> {
-        Self::with_age(reader, object, id, StateAge::Recent, overrides, gas_max)
+        Self::with_timing(reader, object, id, Timing::Present, overrides, gas_max)
     }
 
-    pub(super) fn with_age(
+    pub(super) fn with_timing(
         reader: &'a Reader<'a>,
         object: CallObject,
         id: BlockId,
-        age: StateAge,
+        timing: Timing,
         overrides: Overrides,
         gas_max: u64,
     ) -> Result<Self, RpcError> {
@@ -131,7 +135,7 @@ impl<'a> Simulation<'a> {
         let store = reader.state(id)?;
         let viewer = object.viewer(reader)?;
         let (sender, unproven) = object.sender(viewer)?;
-        let must_be_recent = !viewer.sees_all && age == StateAge::Recent;
+        let must_be_recent = !viewer.sees_all && timing == Timing::Present;
         if must_be_recent && store.before.is_some() {
             check_recent(reader, id)?;
         }
@@ -144,14 +148,15 @@ impl<'a> Simulation<'a> {
             latest: public.store,
             sender: public.sender,
             refusal: is_beyond.then_some(BEYOND_LIMITS),
+            time_min: if is_limited { recent_since(reader) } else { 0 },
         });
         let mut scratch = Scratch::new(store, viewer);
         scratch.known_balances.extend(reader.accounts());
         scratch.is_blind = !viewer.sees_all && !overrides.is_empty();
-        let mut header = header(reader, &mut scratch, id)?;
-        if must_be_recent || is_limited && !is_beyond {
+        let mut header = header(reader, &mut scratch, id, timing)?;
+        if must_be_recent {
             // On a quiet chain, a recently replaced block may be old. Access that has expired since must not return.
-            header.timestamp = header.timestamp.max(reader.now.seconds().saturating_sub(STATE_AGE_SECONDS_MAX));
+            header.timestamp = header.timestamp.max(recent_since(reader));
         }
         let fork = instance.fork_at(header.number, header.timestamp);
         let mut block = block_env(&header, fork);
@@ -189,6 +194,7 @@ impl<'a> Simulation<'a> {
             tx,
             unproven,
             has_refused_preview: Cell::new(false),
+            has_read_clock: Cell::new(false),
             earlier_newcomers: Newcomers::default(),
             latest_newcomers: Cell::default(),
             public,
@@ -225,6 +231,7 @@ impl<'a> Simulation<'a> {
             tx: TxEnv::default(),
             unproven: None,
             has_refused_preview: Cell::new(false),
+            has_read_clock: Cell::new(false),
             earlier_newcomers: Newcomers::default(),
             latest_newcomers: Cell::default(),
             public: None,
@@ -367,6 +374,7 @@ impl<'a> Simulation<'a> {
             access_rules: &public.latest,
             sender: public.sender,
             refusal: public.refusal,
+            time_min: public.time_min,
         });
         let marks = Marks { public, balance_watch: Some(&self.scratch), ..Marks::new(meter, permutations_max, gate) };
         let database = self.scratch.database();
@@ -385,6 +393,7 @@ impl<'a> Simulation<'a> {
         let unreported_gas = if matches!(outcome, Err(RunError::Database(_))) { gas_limit } else { 0 };
         self.reader.spend_gas(meter.take().max(TRANSFER_GAS) + unreported_gas);
         self.has_refused_preview.set(marks.has_refused_preview);
+        self.has_read_clock.update(|has_read| has_read || marks.has_seen_time || marks.has_seen_number);
         self.latest_newcomers.set(marks.gate.map(|gate| gate.newcomers).unwrap_or_default());
         if let Some(from) = self.unproven
             && (marks.has_seen_sender || !self.tx.value.is_zero())
@@ -432,11 +441,11 @@ impl<'a> Simulation<'a> {
     }
 }
 
-/// The header for a call after the block that `id` names. For the latest block of a live instance, this is the next block
-/// with the current time, because the last block may be hours old, and the result should match that of a transaction.
-fn header(reader: &Reader<'_>, scratch: &mut Scratch<'_>, id: BlockId) -> Result<Header, RpcError> {
+/// The header for a call on the state after the block `id`. The present of a live instance is the next block with the current
+/// time, because the last block may be hours old, and the result should match that of a transaction.
+fn header(reader: &Reader<'_>, scratch: &mut Scratch<'_>, id: BlockId, timing: Timing) -> Result<Header, RpcError> {
     let Some(block) = reader.block_or_stand_in(id)? else { return Ok(Header::default()) };
-    if !reader.instance.is_live() || scratch.store.before.is_some() {
+    if timing == Timing::NamedBlock || !reader.instance.is_live() || scratch.store.before.is_some() {
         return Ok(block.header.clone());
     }
     let header = next_header(
@@ -486,6 +495,11 @@ pub(super) fn check_recent(reader: &Reader<'_>, id: BlockId) -> Result<(), RpcEr
 
 pub(super) fn is_recent(reader: &Reader<'_>, id: BlockId) -> Result<bool, RpcError> {
     Ok(reader.seconds_since_replaced(reader.number(id)?)? <= STATE_AGE_SECONDS_MAX)
+}
+
+/// The earliest time, in seconds since 1970, at which a call on a confidential instance runs without a check of expiries.
+pub(super) fn recent_since(reader: &Reader<'_>) -> u64 {
+    reader.now.seconds().saturating_sub(STATE_AGE_SECONDS_MAX)
 }
 
 /// How long a replaced state serves confidential calls: wallets name the block that they have polled last, every 20 s.

@@ -23,12 +23,13 @@ use serde_json::value::RawValue;
 
 use super::error::{RpcError, too_large};
 use super::json::{ANSWER_BYTES_MAX, Json};
+use super::named_block::{self, BatchCaller, Prepared};
 use super::outer_call::OuterCall;
 use super::overrides::Overrides;
 use super::params::{Params, tag};
 use super::reader::Reader;
 use super::scratch::Scratch;
-use super::simulation::{GateSource, Simulation, call_gas_max};
+use super::simulation::{GateSource, Simulation};
 use super::viewer::Viewer;
 use super::visible::{Outcome, TransactionId, Visible, VisibleTransaction};
 use crate::access::submitter;
@@ -70,12 +71,18 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             if overrides.state.is_some() || overrides.block.is_some() {
                 reader.check_sees_all("debug_traceCall with overrides")?;
             }
-            let gas_max = call_gas_max(reader.instance);
-            let simulation = Simulation::new(reader, params.required(0)?, block, overrides, gas_max)?;
+            let Prepared { simulation, result } =
+                named_block::prepare(reader, params.required(0)?, block, overrides, BatchCaller::Multicall3)?;
             let Some(outer) = outer else { return trace(&simulation, &options.options, json).map(drop) };
-            let (outcome, logs) = simulation.observe()?.map_err(|error| simulation.refused(error))?;
+            let (result, logs) = match result {
+                Some(result) => (result, Vec::new()),
+                None => {
+                    let (outcome, logs) = simulation.observe()?.map_err(|error| simulation.refused(error))?;
+                    (outcome.result, logs)
+                }
+            };
             simulation.check_balances()?;
-            outer.write(reader, json, (&simulation.tx, &outcome.result), &logs, true)
+            outer.write(reader, json, (&simulation.tx, &result), &logs, true)
         }
         _ => {
             let block = reader.block(params.required(0)?)?.ok_or_else(|| RpcError::server("block not found"))?;

@@ -125,7 +125,6 @@ impl Chain {
             // Test suites expect `block.number` and `block.timestamp` of the latest block.
             params.resize(params.len().max(2), Value::Null);
             params[1] = quantity(self.ledger.head().number);
-            return Moment { state: self.ledger.after_latest_block(), ..self.latest() };
         }
         self.latest()
     }

@@ -72,6 +72,35 @@ fn only_its_organisation_uses_a_new_contract() {
 }
 
 #[test]
+fn old_states_open_no_closed_or_unmanaged_contract() {
+    let mut world = closed_world();
+    let relay = world.public_desk_of(RIVAL);
+    // It reverts with its first slot if that is set, and returns it otherwise. A call with input stores the first word.
+    let code = init_code("366015575f54805f5260105760205ff35b60205ffd5b5f355f55");
+    let contracts = [world.deploy(code.clone().into()), world.unmanaged(&code)];
+    let store = |world: &mut World, value: u64| {
+        for contract in contracts {
+            world.transact(ADMIN, contract, B256::from(U256::from(value)).into());
+        }
+    };
+    store(&mut world, POSITION);
+    let date = world.result(&org(RIVAL), "eth_blockNumber", json!([]));
+    store(&mut world, 0);
+    world.wait(100);
+    let secret = json!(B256::from(U256::from(POSITION)));
+    let mut revert_data = |number: u8, to: Address, input: Bytes| {
+        world.rpc(&org(number), "eth_call", json!([{"to": to, "data": input}, date]))["error"]["data"].take()
+    };
+    assert_eq!(revert_data(ADMIN, contracts[0], Bytes::new()), secret);
+    for contract in contracts {
+        for (to, input) in [(contract, Bytes::new()), (relay, forward(Scheme::Static, contract, &[]))] {
+            let data = revert_data(RIVAL, to, input);
+            assert!(data.is_string() && data != secret, "{data}");
+        }
+    }
+}
+
+#[test]
 fn earlier_and_transparent_contracts_stay_public() {
     for settings in [with_access(json!({})), settings_of_revision_5("transparent")] {
         let mut world = World::with(&settings);

@@ -4,7 +4,23 @@ use super::multicall::aggregate;
 use super::*;
 use crate::confidential::{allow, note};
 
-const NOT_ON_LATEST: &str = "must also succeed on the latest state";
+/// Conditions for [`World::cell`].
+const IS_SET: &str = "5f54";
+const HAS_CALLER: &str = "33";
+const HAS_ORIGIN: &str = "32";
+const VERIFIES_SIGNATURE: &str = "5f5f5f5f60015afa";
+
+/// A proxy that reads its caller, as a transparent one does. An input of 20 bytes replaces its implementation.
+const PROXY: &str = "335036601414602457365f5f375f5f365f6001545af43d5f5f3e6020573d5ffd5b3d5ff35b5f3560601c60015500";
+
+fn value(number: u64) -> Bytes {
+    B256::from(U256::from(number)).into()
+}
+
+/// The condition that the block's time is before `time`.
+fn is_before(time: u64) -> String {
+    format!("63{time:08x}4210")
+}
 
 impl World {
     /// Returns the number of the latest block, after `change` has replaced its state long ago.
@@ -14,6 +30,31 @@ impl World {
         self.wait(100);
         number
     }
+
+    /// A contract that stores an input of one word, and holds `POSITION`. For other input, it checks each condition and returns that word.
+    fn cell(&mut self, conditions: &[&str]) -> Address {
+        const DISPATCH_BYTES: usize = 7;
+        let mut view = String::new();
+        for condition in conditions {
+            let passed = DISPATCH_BYTES + (view.len() + condition.len()) / 2 + 6;
+            view += &format!("{condition}60{passed:02x}575f5ffd5b");
+        }
+        view += "5f545f5260205ff3";
+        let cell = self.install(&format!("3660201460{:02x}57{view}5b5f355f55", DISPATCH_BYTES + view.len() / 2));
+        self.transact(ADMIN, cell, value(POSITION));
+        cell
+    }
+
+    fn upgrade(&mut self, proxy: Address, implementation: Address) {
+        self.transact(ADMIN, proxy, implementation.to_vec().into());
+    }
+}
+
+/// The input of a batch whose calls may fail, and have no input.
+fn tolerant_batch(targets: [Address; 2]) -> Bytes {
+    let head = [32, 2, 64, 192].map(U256::from);
+    let [first, second] = targets.map(|target| [word(target), U256::ONE, U256::from(96), U256::ZERO]);
+    input("aggregate3((address,bool,bytes)[])", &[head, first, second].concat())
 }
 
 /// A protected desk, and a block after which the holder's position has changed.
@@ -69,11 +110,149 @@ fn a_contracts_revoked_reader_is_refused() {
     let read = input("read(uint256)", &[U256::ZERO]);
     let [holder, rival] = [HOLDER, RIVAL].map(|number| world.log_in(number, number));
     assert_eq!(world.call_at(&holder, notes, read.clone(), &date), Ok(0));
-    assert_contains(&world.call_at(&rival, notes, read.clone(), &date).unwrap_err(), NOT_ON_LATEST);
+    assert_eq!(world.call_at(&rival, notes, read.clone(), &date), Err("execution reverted: no reader".into()));
 
-    // On the latest state, the relay catches the failure. But each frame must succeed.
+    // On the latest state, the relay catches the failure. But each frame has its own check.
     assert!(world.call(&rival, relay, attempt(notes, &read)).is_ok());
-    assert_contains(&world.call_at(&rival, relay, attempt(notes, &read), &date).unwrap_err(), NOT_ON_LATEST);
+    assert_contains(&world.call_at(&rival, relay, attempt(notes, &read), &date).unwrap_err(), "must still admit");
+    let relayed = forward(Scheme::Static, notes, &read);
+    assert_contains(&world.call_at(&rival, relay, relayed, &date).unwrap_err(), "execution reverted");
+}
+
+#[test]
+fn a_named_block_has_one_answer() {
+    let mut transparent = with_access(json!({}));
+    transparent["policy"] = "transparent".into();
+    for mut world in [new_world(), World::with(&transparent)] {
+        // Both return the number and the time of their block. The second also writes.
+        let clocks = ["", "425f55"].map(|write| world.install(&format!("{write}435f524260205260405ff3")));
+        let head = world.result(&org(RIVAL), "eth_getBlockByNumber", json!(["latest", false]));
+        let number: U256 = head["number"].as_str().unwrap().parse().unwrap();
+        let expected = format!("0x{number:064x}{:064x}", world.now());
+        let check = |world: &mut World, clocks: &[Address]| {
+            for clock in clocks {
+                for block in [head["number"].clone(), json!({"blockHash": head["hash"]})] {
+                    assert_eq!(world.result(&org(RIVAL), "eth_call", json!([{"to": clock}, block])), expected);
+                    let traced = json!([{"to": clock}, block, {"tracer": "callTracer"}]);
+                    assert_eq!(world.result(&org(RIVAL), "debug_traceCall", traced)["output"], expected);
+                }
+            }
+        };
+        for seconds in [5, 100] {
+            world.wait(seconds);
+            check(&mut world, &clocks);
+        }
+        world.transact(ADMIN, clocks[1], Bytes::new());
+        check(&mut world, &clocks);
+        world.wait(100);
+        check(&mut world, &clocks[..1]);
+    }
+}
+
+#[test]
+fn an_expired_right_does_not_return_in_a_quiet_block() {
+    let mut world = new_world();
+    let relay = world.desk();
+    let in_time: &str = &is_before(world.now() + 50);
+    let auction = world.cell(&[in_time]);
+    let guarded = [[HAS_CALLER, in_time], [in_time, VERIFIES_SIGNATURE]].map(|conditions| world.cell(&conditions));
+    // It writes, calls the first of them, ignores a failure, and returns the output.
+    let writer = world.install(&format!("5f5f5560205f5f5f73{:x}5afa60205ff3", guarded[0]));
+    let head = world.result(&org(RIVAL), "eth_blockNumber", json!([]));
+    for (seconds, is_valid) in [(40, true), (60, false)] {
+        world.wait(seconds);
+        let mut reads = |to, input| world.call_at(&org(RIVAL), to, input, &head) == Ok(POSITION);
+        assert!(reads(auction, Bytes::new()), "a view without a reader has no right that could expire");
+        assert_eq!(reads(writer, Bytes::new()), is_valid);
+        for contract in guarded {
+            assert_eq!(reads(contract, Bytes::new()), is_valid);
+            assert_eq!(reads(relay, forward(Scheme::Static, contract, &[])), is_valid);
+            assert_eq!(reads(MULTICALL3, tolerant_batch([writer, contract])), is_valid);
+        }
+    }
+}
+
+#[test]
+fn ended_data_answers_unless_the_view_knows_its_reader() {
+    let rows: [(&[&str], bool); 5] = [
+        (&[IS_SET], true),
+        (&[HAS_CALLER, IS_SET], false),
+        (&[IS_SET, HAS_CALLER], false),
+        (&[IS_SET, HAS_ORIGIN], false),
+        (&[IS_SET, VERIFIES_SIGNATURE], false),
+    ];
+    for (conditions, answers) in rows {
+        let mut world = new_world();
+        let relay = world.desk();
+        let cell = world.cell(conditions);
+        let proxy = world.install(PROXY);
+        world.upgrade(proxy, cell);
+        world.transact(ADMIN, proxy, value(POSITION));
+        let date = world.record_date(|world| {
+            world.transact(ADMIN, cell, value(0));
+            world.transact(ADMIN, proxy, value(0));
+        });
+        for contract in [cell, proxy] {
+            let today = world.call(&org(RIVAL), contract, Bytes::new()).unwrap_err();
+            let expected = if answers { Ok(POSITION) } else { Err(today) };
+            assert_eq!(world.call_at(&org(RIVAL), contract, Bytes::new(), &date), expected, "{conditions:?}");
+            let relayed = world.call_at(&org(RIVAL), relay, forward(Scheme::Static, contract, &[]), &date);
+            assert_eq!(relayed.ok(), expected.ok(), "{conditions:?}");
+        }
+    }
+}
+
+#[test]
+fn an_outer_contract_may_have_named_the_reader() {
+    let mut world = new_world();
+    let cell = world.cell(&[IS_SET]);
+    // Each calls the cell, ignores a failure, and returns the first byte of the output. That is zero unless it is an error.
+    let lenses = ["", HAS_CALLER].map(|read| world.install(&format!("{read}6001601f5f5f73{cell:x}5afa60205ff3")));
+    let date = world.record_date(|world| {
+        world.transact(ADMIN, cell, value(0));
+    });
+    let first_bytes = lenses.map(|lens| world.call_at(&org(RIVAL), lens, Bytes::new(), &date));
+    assert_eq!(first_bytes, [Ok(0), Ok(keccak256("Error(string)")[0].into())]);
+}
+
+#[test]
+fn an_upgrade_that_withdraws_a_view_closes_its_past() {
+    let mut world = new_world();
+    let [first, unchanged, guarded] =
+        [[IS_SET, IS_SET], [IS_SET, "30"], [HAS_CALLER, IS_SET]].map(|conditions| world.cell(&conditions));
+    let removed = world.install("5f5ffd");
+    let proxy = world.install(PROXY);
+    world.upgrade(proxy, first);
+    world.transact(ADMIN, proxy, value(POSITION));
+    let date = world.record_date(|world| {
+        world.transact(ADMIN, proxy, value(0));
+    });
+    for (implementation, expected) in [(unchanged, Some(POSITION)), (guarded, None), (removed, None)] {
+        world.upgrade(proxy, implementation);
+        assert_eq!(world.call_at(&org(RIVAL), proxy, Bytes::new(), &date).ok(), expected);
+    }
+}
+
+#[test]
+fn a_failure_keeps_its_error_and_fails_alone_in_a_batch() {
+    let mut world = new_world();
+    let open = world.cell(&[]);
+    let [absent, denying, closed] = [world.install("5f5ffd"), world.cell(&[HAS_CALLER, "5f"]), world.cell(&[])];
+    world.protect(closed, &owner_rules());
+    let head = world.result(&org(RIVAL), "eth_blockNumber", json!([]));
+    let ask = |world: &mut World| {
+        [absent, denying, closed].map(|failing| {
+            let batch = json!([{"to": MULTICALL3, "data": tolerant_batch([failing, open])}, head]);
+            let alone = world.rpc(&org(RIVAL), "eth_call", json!([{"to": failing}, head]));
+            (alone["error"].clone(), world.result(&org(RIVAL), "eth_call", batch))
+        })
+    };
+    let at_once = ask(&mut world);
+    assert!(at_once.iter().all(|(error, _)| error["code"] == 3), "{at_once:?}");
+    world.record_date(|world| {
+        world.transact(ADMIN, open, value(0));
+    });
+    assert_eq!(ask(&mut world), at_once);
 }
 
 #[test]

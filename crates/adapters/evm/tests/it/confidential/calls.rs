@@ -143,11 +143,11 @@ fn only_the_slots_of_proxies_are_open() {
 }
 
 #[test]
-fn calls_cannot_go_back_in_time() {
+fn a_recently_replaced_block_keeps_its_time() {
     let mut world = World::new();
     let clock = world.install("425f5260205ff3");
+    let time = B256::from(U256::from(world.network.time.seconds()));
     world.network.time = world.network.time.after(Duration::from_secs(3_600));
     world.send(1, clock, Bytes::new());
-    let oldest = B256::from(U256::from(world.network.time.seconds() - 30));
-    assert_eq!(world.result(&org(2), "eth_call", json!([{"to": clock}, "0x2"])), json!(oldest));
+    assert_eq!(world.result(&org(2), "eth_call", json!([{"to": clock}, "0x2"])), json!(time));
 }

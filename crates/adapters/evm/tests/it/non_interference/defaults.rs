@@ -57,7 +57,13 @@ fn a_network_without_options_hides_everything() {
     twins.read_feed();
     read_message_and_payload(&mut twins, &contracts);
     // Equal answers would prove nothing if the node refused all requests.
-    for kind in ["eth_call", "eth_simulateV1", "a successful transaction"] {
+    for kind in [
+        "eth_call",
+        "eth_call at the named head",
+        "a trace at an old block",
+        "eth_simulateV1",
+        "a successful transaction",
+    ] {
         assert!(twins.results[kind] >= 20, "too few results of {kind}: {:?}", twins.results);
     }
 }

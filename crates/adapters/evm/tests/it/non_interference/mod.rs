@@ -151,7 +151,11 @@ fn assert_routes_reach_tokens(twins: &mut Twins, generator: &mut Generator<'_>, 
 fn assert_many_results(twins: &Twins) {
     let minimums = [
         ("eth_call", 50),
-        ("eth_call at an old block", 2),
+        ("eth_call at an old block", 10),
+        ("a revert at an old block", 10),
+        ("a trace at an old block", 20),
+        ("eth_call at the named head", 50),
+        ("a trace at the named head", 50),
         ("eth_call with overrides", 2),
         ("a blank trace", 1),
         ("eth_estimateGas", 50),

@@ -47,8 +47,10 @@ impl Twins {
         let trace = self.ask(RIVAL, "debug_traceCall", json!([call, "latest", call_tracer()]));
 
         let old_block = format!("{:#x}", self.random.pick(&self.old_blocks));
-        let answer = self.compare(RIVAL, "eth_call", |_| json!([call, old_block]));
-        self.count("eth_call at an old block", &answer);
+        self.ask_in_block(&call, &old_block.into(), "an old block");
+        // The latest block is a minute old, so nodes check it for expired rights.
+        let head = self.chains[0].result(RIVAL, "eth_blockNumber", &json!([]));
+        self.ask_in_block(&call, &head, "the named head");
 
         // A call that runs out of gas shortly before its end shows whether both networks need the same gas.
         let mut starved = call.clone();
@@ -75,6 +77,15 @@ impl Twins {
         self.subject = format!("{}, followed by {}", before.description, question.description);
         let calls = [call_object(RIVAL.address(), &before.message), call];
         self.ask(RIVAL, "eth_simulateV1", json!([{"blockStateCalls": [{"calls": calls}]}]));
+    }
+
+    /// Calls and traces in a named block.
+    fn ask_in_block(&mut self, call: &Value, block: &Value, kind: &str) {
+        let answer = self.compare(RIVAL, "eth_call", |_| json!([call, block]));
+        self.count(&format!("eth_call at {kind}"), &answer);
+        *self.results.entry(format!("a revert at {kind}")).or_default() += usize::from(answer["error"]["code"] == 3);
+        let trace = self.compare(RIVAL, "debug_traceCall", |_| json!([call, block, call_tracer()]));
+        self.count(&format!("a trace at {kind}"), &trace);
     }
 
     /// Gives the issuer, which is a reader of everything, code that forwards the call. Also replaces the callee with code that reads storage.
