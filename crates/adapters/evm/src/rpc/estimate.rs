@@ -9,8 +9,12 @@
 //! 3. The signed transaction proves its sender. If it fails, [its submission](super::failure) returns the error that the estimate could not.
 //!
 //! The estimate of a call that reads a hidden balance is untried too.
+//!
+//! The transaction may run in a later second and block than its estimate, and a pool of Uniswap does more work in the first transaction of
+//! each second. So a call that reads the clock is estimated for the following second and block too. On a confidential instance, its gas would
+//! then show what a contract releases only later, such as the bids of an auction that is about to close. There, such an estimate is untried.
 
-use alloy_primitives::{Address, TxKind};
+use alloy_primitives::{Address, TxKind, U256};
 use revm::context::result::{ExecutionResult, HaltReason, ResultGas};
 
 use super::call_object::CallObject;
@@ -37,7 +41,8 @@ pub(crate) fn estimate_gas(
     block: BlockId,
     overrides: Overrides,
 ) -> Result<u64, RpcError> {
-    let simulation = Simulation::new(reader, object, block, overrides, reader.instance.limits.gas_limit)?;
+    let has_fixed_time = overrides.block.as_ref().is_some_and(|block| block.time.is_some());
+    let mut simulation = Simulation::new(reader, object, block, overrides, reader.instance.limits.gas_limit)?;
     let estimate = match simulation.unproven() {
         Some(from) => estimate_unproven(&simulation, from),
         None => search(&simulation),
@@ -45,7 +50,29 @@ pub(crate) fn estimate_gas(
     if simulation.has_read_hidden_balance() {
         return Ok(estimate.unwrap_or_default().max(ample_gas(&simulation)));
     }
-    estimate.map_err(|error| refusals::explain(reader, error))
+    let estimate = estimate.map_err(|error| refusals::explain(reader, error))?;
+    if !simulation.has_read_clock.get() || !reader.instance.is_live() || has_fixed_time {
+        return Ok(estimate);
+    }
+    // A privacy group sees all of its own state, but may call the public contracts.
+    let viewer = match reader.public {
+        Some(public) => public.viewer,
+        None => reader.viewer()?,
+    };
+    if !viewer.sees_all {
+        return Ok(estimate.max(ample_gas(&simulation)));
+    }
+    raise_for_later_block(&mut simulation, estimate)
+}
+
+/// Raises `estimate` to what the call needs a second and a block later, unless it fails then with any gas.
+fn raise_for_later_block(simulation: &mut Simulation<'_>, estimate: u64) -> Result<u64, RpcError> {
+    simulation.block.timestamp = simulation.block.timestamp.saturating_add(U256::ONE);
+    simulation.block.number = simulation.block.number.saturating_add(U256::ONE);
+    if simulation.succeeds(estimate)? || !simulation.succeeds(simulation.tx.gas_limit)? {
+        return Ok(estimate);
+    }
+    Ok(search(simulation)?.max(estimate))
 }
 
 /// The gas limit of an untried estimate. Tools add a margin, and the result must stay within the instance's limit.

@@ -67,6 +67,18 @@ fn an_estimate_shows_nothing_about_its_sender() {
     assert_eq!([HOLDER, RIVAL].map(|from| estimate(&mut world, from, picky, Bytes::new())), [Ok(UNTRIED), Ok(UNTRIED)]);
 }
 
+/// A run in the next second would show what a contract releases only then.
+#[test]
+fn an_estimate_that_reads_the_clock_is_untried() {
+    let mut world = new_world();
+    let rival = world.log_in(RIVAL, RIVAL);
+    for (code, is_untried) in [("42", true), ("43", true), ("46", false)] {
+        let call = json!([{"to": world.install(code)}]);
+        let gas = world.result(&rival, "eth_estimateGas", call);
+        assert_eq!(gas == format!("{UNTRIED:#x}"), is_untried, "{code}: {gas}");
+    }
+}
+
 #[test]
 fn revision_3_tries_no_call() {
     let mut world = world_of_revision_3();

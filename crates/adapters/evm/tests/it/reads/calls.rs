@@ -31,6 +31,26 @@ fn an_estimate_suffices_and_is_not_much_more_than_needed() {
 }
 
 #[test]
+fn an_estimate_suffices_in_a_later_second_and_block() {
+    let mut network = token::network(&[]);
+    let now = network.time.seconds();
+    // Each contract first tests whether it runs later than in the next block at this time. It then runs the rest, or else stops.
+    let [later_second, later_block] = [format!("63{now:08x}4211"), "63000000014311".to_owned()];
+    let [write, revert] = ["60015f55", "5f5ffd"];
+    for (is_later, rest, expected) in [
+        (&later_second, write, 43_000..44_500),
+        (&later_block, write, 43_000..44_500),
+        (&later_second, revert, 21_000..21_500),
+    ] {
+        let contract = Address::repeat_byte(7);
+        let code = json!({contract.to_string(): {"code": format!("0x{is_later}600b57005b{rest}")}});
+        let gas = network.result("eth_estimateGas", json!([{"to": contract}, "latest", code]));
+        let gas = gas.as_str().unwrap().parse::<U256>().unwrap().to::<u64>();
+        assert!(expected.contains(&gas), "{is_later} {rest}: {gas}");
+    }
+}
+
+#[test]
 fn eth_call_accepts_state_and_block_overrides() {
     let (alice, bob) = (Wallet::new(1), Wallet::new(2));
     let mut network = token::network(&[]);
