@@ -58,12 +58,14 @@ pub(crate) fn verify(
         return Err(malformed);
     }
     check_signing_key(report.key_info)?;
-    // Otherwise, the refusal would blame the unknown root of such a processor.
-    if report.version >= 3 && family(report.cpuid).is_none() {
-        let [family, model] = report.cpuid;
-        return Err(EvidenceRefused::UnknownProcessor { family, model });
-    }
-    let vcek = Vcek::verify(now, endorsements, roots)?;
+    let vcek = match Vcek::verify(now, endorsements, roots) {
+        // Each family has its own root, so no other certificates would help.
+        Err(EvidenceRefused::UnknownRoot { .. }) if report.version >= 3 && family(report.cpuid).is_none() => {
+            let [family, model] = report.cpuid;
+            return Err(EvidenceRefused::UnknownProcessor { family, model });
+        }
+        verified => verified?,
+    };
     Algorithm::Es384
         .verify(&vcek.spki, &bytes[..SIGNED_SIZE], &report.signature)
         .map_err(|_| EvidenceRefused::Signature { what: "report" })?;

@@ -79,20 +79,18 @@ fn every_changed_byte_is_refused() {
             Evidence { platform: Platform::SevSnp, report: changed, endorsements: endorsements.clone(), release: None };
         let refused = evidence.verify(NOW, &NINES, &roots).unwrap_err();
         let is_expected = match at {
-            // The version, the algorithm, the signing key and the processor are read before the signature is verified.
+            // The version, the algorithm and the signing key are read before the signature is verified.
             0 => matches!(refused, EvidenceRefused::Version { .. }),
             1..4 => matches!(refused, EvidenceRefused::OtherPlatform { .. }),
             0x34..0x38 => refused == EvidenceRefused::Malformed { what: "SEV-SNP report" },
             0x48 => matches!(refused, EvidenceRefused::SigningKey { .. }),
-            0x188 => refused == EvidenceRefused::UnknownProcessor { family: 0x09, model: 1 },
             _ => matches!(
                 refused,
                 EvidenceRefused::Signature { what: "report" } | EvidenceRefused::Malformed { what: "SEV-SNP report" }
             ),
         };
         assert!(is_expected, "byte {at:#x}: {refused}");
-        let is_read_later = (0x49..0x2a0).contains(&at) && at != 0x188;
-        assert!(!is_read_later || refused == EvidenceRefused::Signature { what: "report" }, "{at:#x}");
+        assert!(at >= 0x2a0 || at <= 0x48 || refused == EvidenceRefused::Signature { what: "report" }, "{at:#x}");
     }
 }
 
@@ -116,12 +114,11 @@ fn reports_of_every_family_are_accepted() {
 fn contradictory_reports_are_refused() {
     let chip = Chip::new("Milan");
     let differs = |what| EvidenceRefused::CertificateDiffers { what };
-    let rows: [(&str, usize, u8, EvidenceRefused); 12] = [
+    let rows: [(&str, usize, u8, EvidenceRefused); 11] = [
         ("bootloader", 0x180, 3, differs("bootloader")),
         ("microcode", 0x187, 220, differs("microcode")),
         ("chip", 0x1a0, 8, differs("chip")),
         ("processor", 0x189, 0x11, differs("product")),
-        ("later processor", 0x189, 0x50, EvidenceRefused::UnknownProcessor { family: 0x19, model: 0x50 }),
         ("version", 0, 7, EvidenceRefused::Version { found: 7 }),
         ("masked key", 0x48, 2, EvidenceRefused::SigningKey { found: "no key, because the host masks it" }),
         ("provider's key", 0x48, 4, EvidenceRefused::SigningKey { found: "the cloud provider's key (VLEK)" }),
@@ -155,6 +152,9 @@ fn chains_under_other_roots_are_refused() {
     for roots in [other.roots(), production()] {
         assert_eq!(evidence.verify(NOW, &NINES, &roots), Err(EvidenceRefused::UnknownRoot { vendor: "AMD" }));
     }
+    let venice = chip.report(|report| report[0x188..0x18a].copy_from_slice(&[0x1a, 0x50]));
+    let refused = EvidenceRefused::UnknownProcessor { family: 0x1a, model: 0x50 };
+    assert_eq!(venice.verify(NOW, &NINES, &production()), Err(refused));
     // A trusted root that did not issue the chain.
     let mut mixed = evidence.clone();
     mixed.endorsements[2] = other.certificates[2].clone();

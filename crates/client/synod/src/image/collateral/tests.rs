@@ -85,7 +85,13 @@ async fn only_collateral_that_endorses_the_quote_replaces_the_file() {
     let mut forged = served.clone();
     forged["tcb_info"] = served["tcb_info"].as_str().unwrap().replace("OutOfDate", "UpToDate").into();
     assert!(run(&start_mock(forged).await, Cloud::NOW).await.unwrap_err().to_lowercase().contains("signature"));
-    assert!(run(&url, claims.valid_until.after(EXPIRY_NOTICE)).await.unwrap_err().to_lowercase().contains("expired"));
+    assert!(
+        run(&url, claims.valid_until.after(EXPIRY_NOTICE.unsigned_abs()))
+            .await
+            .unwrap_err()
+            .to_lowercase()
+            .contains("expired")
+    );
     assert!(run(&format!("{url}other"), Cloud::NOW).await.unwrap_err().contains("404"));
     assert_eq!(fs::read_to_string(&out).unwrap(), written);
 
