@@ -1,7 +1,9 @@
-//! Decodes text files as editors and shells save them.
+//! Decodes text files as editors and shells save them, and prepares the messages of parsers for readers.
 //!
 //! Notepad and spreadsheets begin UTF-8 with a byte order mark, Windows PowerShell redirects to UTF-16, and both end lines with
 //! CRLF. All of these decode to the same text. An 8-bit code page cannot be told from another one, so it is refused.
+
+use std::borrow::Cow;
 
 /// Why bytes are not text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -100,6 +102,28 @@ pub fn explain(message: &str, text: &str, line: usize) -> String {
     };
     foreign().or_else(|| line.chars().find_map(lookalike)).unwrap_or_else(|| message.to_owned())
 }
+
+/// Omits the middle of a long error `message`. Parsers quote the input that they refuse, and name the cause before or after it.
+///
+/// ```
+/// let message = format!("unknown field `{}`, expected `name`", "x".repeat(1 << 20));
+/// let short = synod_types::text::shorten(&message);
+/// assert!(short.len() < 2_000 && short.starts_with("unknown field") && short.ends_with("expected `name`"));
+/// ```
+pub fn shorten(message: &str) -> Cow<'_, str> {
+    if message.len() <= MESSAGE_BYTES_MAX {
+        return Cow::Borrowed(message);
+    }
+    let start = &message[..message.floor_char_boundary(KEPT_BYTES)];
+    let end = &message[message.ceil_char_boundary(message.len() - KEPT_BYTES)..];
+    Cow::Owned(format!("{start} [{} bytes omitted] {end}", message.len() - start.len() - end.len()))
+}
+
+/// The longest error message that nodes and gateways send in full, in bytes. Only a quotation of the input makes one longer.
+pub const MESSAGE_BYTES_MAX: usize = 4 << 10;
+
+/// What remains of each end of a longer message.
+const KEPT_BYTES: usize = 500;
 
 #[cfg(test)]
 mod tests {

@@ -66,6 +66,9 @@ async fn answer_request(
 fn response(id: &RawValue, answer: Answer) -> String {
     match answer {
         Ok(result) => format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{result}}}"#),
-        Err(error) => format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{}}}"#, json!(error)),
+        Err(error) => {
+            let id = synod_evm::jsonrpc::id_of_error(id.get());
+            format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{}}}"#, json!(error))
+        }
     }
 }

@@ -28,7 +28,7 @@ pub(crate) const PARSE: i64 = -32_700;
 
 impl RpcError {
     pub(crate) fn new(code: i64, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), data: None }
+        Self { code, message: synod_types::text::shorten(&message.into()).into_owned(), data: None }
     }
 
     pub(crate) fn invalid_params(message: impl Into<String>) -> Self {

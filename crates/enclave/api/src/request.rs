@@ -30,6 +30,7 @@ use crate::feed::FeedQuery;
 use crate::governance::watch::Watch;
 use crate::http::error::Failure;
 use crate::http::head::ReadOptions;
+use crate::http::long_errors;
 use crate::http::response::Response;
 use crate::http::signature::SignatureHeader;
 use crate::router::governance::GovRoute;
@@ -245,7 +246,10 @@ struct Exchange {
 pub fn poll(request: &mut Later, service: &Service, cx: &mut Context<'_>) -> Poll<Response> {
     let polled = catch_unwind(AssertUnwindSafe(|| request.as_mut().poll(cx)));
     let polled = polled.unwrap_or_else(|_| Poll::Ready(Err(panicked().into())));
-    polled.map(|result| result.unwrap_or_else(|failed| failed.respond(service)))
+    polled.map(|result| {
+        let Response { reply, txid } = result.unwrap_or_else(|failed| failed.respond(service));
+        Response { reply: long_errors::shortened(reply), txid }
+    })
 }
 
 /// An error response.

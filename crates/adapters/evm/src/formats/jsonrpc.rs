@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::de::IgnoredAny;
+use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use synod_types::limits::REQUEST_CALLS_MAX;
@@ -46,16 +46,58 @@ impl<'a> Body<'a> {
         // serde_json checks UTF-8 only where it reads strings.
         let text = std::str::from_utf8(body).map_err(|_| BodyError::NotUtf8)?;
         let is_batch = text.trim_start().starts_with('[');
-        let items =
-            if is_batch { serde_json::from_str(text) } else { serde_json::from_str(text).map(|item| vec![item]) };
-        let items: Vec<_> = items.map_err(BodyError::NotJson)?;
-        match items.len() {
+        let list = if is_batch {
+            serde_json::from_str(text)
+        } else {
+            serde_json::from_str(text).map(|item| List { first: vec![item], count: 1 })
+        };
+        let List { first: items, count } = list.map_err(BodyError::NotJson)?;
+        match count {
             0 => Err(BodyError::EmptyBatch),
             1..=REQUEST_CALLS_MAX => Ok(Self { items, is_batch }),
             count => Err(BodyError::BatchTooLarge(count)),
         }
     }
 }
+
+/// An array of requests or parameters. An item of two bytes takes sixteen in memory, so those beyond the limit are only counted.
+pub(crate) struct List<'a> {
+    /// At most [`REQUEST_CALLS_MAX`].
+    pub(crate) first: Vec<&'a RawValue>,
+    count: usize,
+}
+
+impl<'de> Deserialize<'de> for List<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self { first: Vec::new(), count: 0 })
+    }
+}
+
+impl<'de> Visitor<'de> for List<'de> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Self, A::Error> {
+        while let Some(item) = items.next_element()? {
+            self.count += 1;
+            if self.count <= REQUEST_CALLS_MAX {
+                self.first.push(item);
+            }
+        }
+        Ok(self)
+    }
+}
+
+/// The ID for the error response to a request with this `id`, both as JSON.
+pub const fn id_of_error(id: &str) -> &str {
+    if id.len() <= ERROR_ID_BYTES_MAX { id } else { "null" }
+}
+
+/// The longest ID of JSON-RPC that an error repeats, in bytes. Tools use numbers or UUIDs.
+const ERROR_ID_BYTES_MAX: usize = 256;
 
 /// A well-formed request.
 #[derive(Debug)]

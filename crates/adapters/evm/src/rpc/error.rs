@@ -3,6 +3,7 @@
 use alloy_primitives::{Address, Bytes, U256};
 use revm::context::result::HaltReason;
 use synod_kv::HistoryError;
+use synod_types::text::shorten;
 
 use super::json::Json;
 use crate::error::{PRUNED_HISTORY, StateError};
@@ -223,10 +224,19 @@ impl RpcError {
 
     /// The member `"error":{…}` of a response.
     pub(crate) fn member(&self) -> String {
+        self.member_with(&shorten(&self.message))
+    }
+
+    /// The same with the whole message, for the reply of a call. Ledgers contain it.
+    pub(crate) fn recorded_member(&self) -> String {
+        self.member_with(&self.message)
+    }
+
+    fn member_with(&self, message: &str) -> String {
         let mut json = Json::default();
         json.name("error").object(|json| {
             json.name("code").raw(&self.code.to_string());
-            json.name("message").escaped(&self.message);
+            json.name("message").escaped(message);
             if let Some(data) = &self.data {
                 json.name("data").data(data);
             }

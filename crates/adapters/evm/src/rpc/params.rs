@@ -10,6 +10,7 @@ use serde_json::value::RawValue;
 use super::error::RpcError;
 use crate::formats::hex::{self, Word};
 use crate::formats::json_keys::AnyCase;
+use crate::formats::jsonrpc::List;
 
 /// The parameters of one request, by position.
 #[derive(Debug)]
@@ -20,7 +21,10 @@ impl<'a> Params<'a> {
     pub(crate) fn parse(json: Option<&'a str>) -> Result<Self, RpcError> {
         match json {
             None | Some("null") => Ok(Self(Vec::new())),
-            Some(json) => serde_json::from_str(json).map(Self).map_err(|_| RpcError::invalid_params("non-array args")),
+            Some(json) => match serde_json::from_str(json) {
+                Ok(List { first, .. }) => Ok(Self(first)),
+                Err(_) => Err(RpcError::invalid_params("non-array args")),
+            },
         }
     }
 

@@ -22,6 +22,20 @@ fn header(more: Value) -> String {
 }
 
 #[test]
+fn errors_do_not_repeat_long_input() {
+    let mut network = Network::new(&json!({"instances": [{"name": "main", "chain_id": CHAIN_ID}]}));
+    let long = "x".repeat(100_000);
+    for request in [
+        json!({"id": 1, "method": long}),
+        json!({"id": long, "method": "eth_unknown"}),
+        json!({"id": 1, "method": "eth_getLogs", "params": [long]}),
+    ] {
+        let answer = network.post(&request.to_string());
+        assert!(answer["error"].is_object() && answer.to_string().len() < 2_000, "{:.200}", answer.to_string());
+    }
+}
+
+#[test]
 fn headers_accept_maximal_blob_and_base_fees() {
     for field in ["excessBlobGas", "baseFeePerGas", "number", "timestamp", "blobGasUsed"] {
         let mut network = Network::empty();

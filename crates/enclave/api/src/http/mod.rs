@@ -2,6 +2,7 @@
 
 pub mod error;
 pub mod head;
+pub mod long_errors;
 pub mod request_id;
 pub mod response;
 pub mod signature;
