@@ -147,6 +147,8 @@ pub struct Link {
     /// `None` unless a client has opened the link.
     pub(crate) encoder: Option<Box<dyn RequestEncoder>>,
     output: BytesMut,
+    /// Whether `output` must be freed once it is written.
+    has_large_output: bool,
     flushed: bool,
     input: BytesMut,
     in_flight: usize,
@@ -273,6 +275,7 @@ impl Link {
             channel: None,
             encoder: None,
             output: BytesMut::new(),
+            has_large_output: false,
             flushed: true,
             input: BytesMut::new(),
             in_flight: 0,
@@ -332,7 +335,10 @@ impl Link {
             return Err(LinkError::MalformedResponse("data without a pending request"));
         }
         let response = response::take(&mut self.input).map_err(LinkError::MalformedResponse)?;
-        if response.is_some() {
+        if let Some(Response { body, .. }) = &response {
+            if body.len() > KEPT_BUFFER_BYTES_MAX {
+                self.input = BytesMut::from(&self.input[..]);
+            }
             self.in_flight -= 1;
             self.is_waiting.store(self.in_flight > 0, Ordering::Relaxed);
         }
@@ -343,6 +349,7 @@ impl Link {
         if let Some(encoder) = &mut self.encoder {
             encoder.flush(&mut self.output);
         }
+        self.has_large_output |= self.output.len() > KEPT_BUFFER_BYTES_MAX;
         while !self.output.is_empty() {
             let size = ready!(Pin::new(&mut self.stream).poll_write(cx, &self.output)).map_err(broken)?;
             if size == 0 {
@@ -350,6 +357,9 @@ impl Link {
             }
             self.output.advance(size);
             self.flushed = false;
+        }
+        if std::mem::take(&mut self.has_large_output) {
+            self.output = BytesMut::new();
         }
         if !self.flushed {
             ready!(Pin::new(&mut self.stream).poll_flush(cx)).map_err(broken)?;
@@ -390,6 +400,9 @@ fn broken(error: io::Error) -> LinkError {
 
 /// One TLS record of plaintext.
 const READ_BYTES: usize = 16 << 10;
+
+/// The most data after which a client's connection keeps its buffer, in bytes. A gateway has dozens, and each could keep megabytes.
+const KEPT_BUFFER_BYTES_MAX: usize = 512 << 10;
 
 /// The maximum data read before it is processed, which bounds the memory use.
 const READ_ROUND_BYTES: usize = 1 << 20;

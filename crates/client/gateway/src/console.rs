@@ -3,8 +3,9 @@
 //! The console shows governance, and can vote. So it does not share the gateway's token or logins, which wallets and end users have.
 //! It has a token of its own, and it sends no CORS headers.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
 use hyper::http::request::Parts;
@@ -14,8 +15,10 @@ use synod_console::{Console, FORM_BYTES_MAX, Options, Response, is_same_origin};
 
 use crate::access::{Access, Token};
 use crate::access_log::{Asked, Reason, Visit};
-use crate::answer::{Answer, BODY_TIME_MAX, text};
+use crate::answer::{Answer, text};
+use crate::budget::{Budget, Holder};
 use crate::listener::{Overloaded, Place};
+use crate::upload::Upload;
 
 /// A console, and who may use it.
 pub(crate) struct GuardedConsole {
@@ -39,12 +42,13 @@ impl GuardedConsole {
     pub async fn respond(
         &self,
         access: &Access,
+        budget: &Arc<Budget>,
         request: Request<Incoming>,
         place: &Place,
         visit: &Visit<'_>,
     ) -> Result<Response, Answer> {
         let (head, body) = request.into_parts();
-        let admitted = self.admit(access, &head, body, place).await;
+        let admitted = self.admit(access, budget, &head, body, place).await;
         let (asked, refusal) = match &admitted {
             Ok((path, _)) => {
                 let is_foreign = head.method == Method::POST && !is_same_origin(&head.headers);
@@ -62,6 +66,7 @@ impl GuardedConsole {
     async fn admit<'h>(
         &self,
         access: &Access,
+        budget: &Arc<Budget>,
         head: &'h Parts,
         body: Incoming,
         place: &Place,
@@ -78,15 +83,15 @@ impl GuardedConsole {
             answer.headers_mut().insert(header::LOCATION, base);
             return Err((reason, answer));
         }
-        let form = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, FORM_BYTES_MAX).collect()).await;
-        let Ok(Ok(form)) = form else {
-            return Err(refusal(Reason::Invalid, StatusCode::BAD_REQUEST, "the form is incomplete or too large\n"));
-        };
+        let upload = Upload::new(budget.lease(Holder::of(None, place.client)), FORM_BYTES_MAX);
+        let form = upload.read(body, || place.note_progress()).await;
+        let form =
+            form.map_err(|unread| refusal(Reason::Invalid, unread.status(), "the form is incomplete or too large\n"))?;
         place
             .set_active()
             .await
             .map_err(|Overloaded| refusal(Reason::Limit, StatusCode::SERVICE_UNAVAILABLE, OVERLOADED))?;
-        Ok((&path[1..], form.to_bytes()))
+        Ok((&path[1..], form))
     }
 }
 

@@ -18,7 +18,9 @@ pub(crate) async fn answer(protocol: Protocol, request: Request<'_>, state: &Gat
     state.requests.fetch_add(1, Ordering::Relaxed);
     match protocol {
         Protocol::Ethereum => match endpoint(request.path, &request.head.headers) {
-            Some(endpoint) => json_rpc(request.user.as_ref(), &endpoint, request.body, state, request.visit).await,
+            Some(endpoint) => {
+                json_rpc(request.user, &endpoint, request.body, state, request.visit, request.lease).await
+            }
             None => Ok(text(StatusCode::NOT_FOUND, ETHEREUM_PATHS)),
         },
         Protocol::Tessera => tessera::answer(&request, &state.payloads).await,

@@ -39,16 +39,20 @@ mod access_log;
 mod answer;
 mod api;
 mod bitcoind;
+mod budget;
 mod capacity;
 mod console;
 mod constitution;
 mod corda;
+mod download;
 mod error;
 mod ethereum;
 mod front;
 mod idle;
+mod json_size;
 mod listener;
 mod losses;
+mod pace;
 #[cfg(unix)]
 mod private_socket;
 mod probes;
@@ -64,6 +68,7 @@ mod server;
 mod test_server;
 mod tls;
 mod turns;
+mod upload;
 mod users;
 
 use std::net::SocketAddr;
@@ -84,6 +89,7 @@ pub use access::{Access, Origins, Token};
 pub use access_log::AccessLog;
 pub use api::{ApiPart, openapi};
 pub use bitcoind::Bitcoind;
+use budget::Budget;
 use capacity::Capacity;
 use console::GuardedConsole;
 pub use error::GatewayError;
@@ -403,6 +409,10 @@ struct GatewayState {
     concurrent_requests: quota::Quota,
     /// The results of subscriptions to logs that are not written yet.
     log_results: quota::Quota,
+    /// The bodies of requests, on all ports.
+    request_budget: Arc<Budget>,
+    /// The responses that clients have not read yet, on all ports.
+    response_budget: Arc<Budget>,
     /// Transactions that wait for earlier ones.
     pool: Pool,
     /// The number of requests so far.
@@ -438,6 +448,8 @@ impl GatewayState {
             websockets: websocket::WebSockets::new(Capacity::FULL.websockets()),
             concurrent_requests: quota::Quota::new(websocket::CONCURRENT_REQUESTS_MAX),
             log_results: quota::Quota::new(websocket::LOG_RESULTS_MAX),
+            request_budget: Budget::new(budget::REQUESTS_BYTES_MAX),
+            response_budget: Budget::new(budget::RESPONSES_BYTES_MAX),
             pool: Pool::new(),
             requests: AtomicU64::new(0),
         }
@@ -455,6 +467,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The number of connections to the current node: a slow call delays only requests on its own connection.
 const UPSTREAM_CONNECTIONS: usize = 4;
 
+#[cfg(test)]
+mod budget_tests;
 #[cfg(test)]
 mod connection_tests;
 #[cfg(test)]

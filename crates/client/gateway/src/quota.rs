@@ -65,7 +65,7 @@ impl Drop for Permit {
     }
 }
 
-/// The most active connections of a gateway's port, if it may open enough files. Each may hold a request of 8 MiB.
+/// The most active connections of a gateway's port, if it may open enough files.
 pub const CONNECTIONS_MAX: usize = 1_024;
 
 #[cfg(test)]

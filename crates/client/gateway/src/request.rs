@@ -7,18 +7,22 @@ use synod_client::Response;
 
 use crate::GatewayState;
 use crate::access_log::{Asked, Visit};
+use crate::budget::Lease;
 use crate::quota::Permit;
 use crate::users::{Refused, User};
 
 /// An HTTP request that the gateway has admitted.
+#[derive(Clone)]
 pub(crate) struct Request<'a> {
     pub head: &'a Parts,
     /// Without the tokens.
     pub path: &'a str,
     /// `None` if the gateway has no logins.
-    pub user: Option<User>,
+    pub user: Option<&'a User>,
     pub body: Bytes,
     pub visit: &'a Visit<'a>,
+    /// The room for its response.
+    pub lease: &'a Lease,
 }
 
 /// The user and its request in flight, if the gateway has logins, and the path without the user's token.
@@ -44,13 +48,13 @@ pub(crate) fn is_transient(response: &Response) -> bool {
 impl Request<'_> {
     /// Checks that the user's rules list `method`, and writes the decision to the access log. A front calls it before any other work.
     pub(crate) async fn admit(&self, method: &str) -> Result<(), Refused> {
-        let decision = self.user.as_ref().map_or(Ok(()), |user| user.check_method(method));
+        let decision = self.user.map_or(Ok(()), |user| user.check_method(method));
         self.visit.decide(Asked::method(method), decision).await
     }
 
     /// The user, for quotas.
     pub(crate) fn subject(&self) -> Option<&str> {
-        self.user.as_ref().map(|user| &*user.subject)
+        self.user.map(|user| &*user.subject)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Either, Full, Limited};
+use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
@@ -16,21 +16,22 @@ use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use crate::access::Access;
 use crate::access_log::{AccessLog, Asked, Origin, Reason, Visit};
-use crate::answer::{Answer, BODY_TIME_MAX, json, text};
+use crate::answer::{Answer, json, text};
 use crate::api::{self, ApiError};
+use crate::budget::{Holder, Lease};
 use crate::console::GuardedConsole;
-use crate::ethereum::forward::{SERVER_ERROR, error_answer};
-use crate::ethereum::refusals::{refusal, too_large};
+use crate::download::Download;
+use crate::ethereum::refusals::{refusal, unread_body};
 use crate::ethereum::websocket::{self, Upgrade};
 use crate::listener::{Listener, Overloaded, Place};
 use crate::probes::{self, Probe};
 use crate::quota::Permit;
 use crate::request::{self, authenticate, base_url};
+use crate::upload::{Unread, Upload};
 use crate::users::Refused;
 use crate::{GatewayState, Protocol, front, lock};
 
@@ -59,7 +60,7 @@ struct Connection {
     upgrade: Mutex<Option<Box<Upgrade>>>,
 }
 
-type Response = hyper::Response<Either<Full<Bytes>, synod_console::Body>>;
+type Response = hyper::Response<Either<Download, synod_console::Body>>;
 
 impl Connection {
     async fn run(self, stream: TcpStream) {
@@ -91,6 +92,7 @@ impl Connection {
         let mut http = hyper::server::conn::http1::Builder::new();
         // With `writev`, hyper keeps a body until it is written, and makes no copy.
         http.timer(TokioTimer::new()).header_read_timeout(NEXT_REQUEST_TIMEOUT).writev(true);
+        http.max_buf_size(if self.protocol == Protocol::Sawtooth { SAWTOOTH_HEAD_BYTES_MAX } else { HEAD_BYTES_MAX });
         match &self.state.tls {
             Some(tls) => {
                 let stream = tls.accept(stream).await.ok()?;
@@ -117,7 +119,7 @@ impl Connection {
             && GuardedConsole::serves(&request)
         {
             let visit = Visit::new(log, Origin::new(place.client, "console", request.headers()));
-            let response = console.respond(&state.access, request, place, &visit).await;
+            let response = console.respond(&state.access, &state.request_budget, request, place, &visit).await;
             // Also during a stream of events: a tool may take its place, and the page connects again.
             place.set_idle(None);
             return response.map_or_else(|answer| answer.map(whole), |response| response.map(Either::Right));
@@ -132,7 +134,7 @@ impl Connection {
         if answer.status() == StatusCode::TOO_MANY_REQUESTS {
             sleep(REFUSAL_PAUSE).await;
         }
-        answer.map(|body| whole(Unwritten::track(body, held.permit, place)))
+        answer.map(|body| Either::Left(Download::track(body, held.permit, held.lease, place)))
     }
 
     /// Every request that is not for a fixed text leaves this function with a line in the access log, or with status 503.
@@ -216,20 +218,47 @@ impl Connection {
     ) -> Result<Answer, Refused> {
         let is_api = self.is_api(path);
         let (user, permit, path) = authenticate(&self.state, &head.headers, path, visit)?;
-        *held = Held { user: user.as_ref().map(|user| user.subject.clone()), permit };
+        *held = Held { user: user.as_ref().map(|user| user.subject.clone()), permit, lease: None };
         // Without logins, the clients that have passed the gateway's token count as one user, apart from bare connections.
         self.place.set_idle(Some(held.user.clone().unwrap_or_default()));
-        let body = match read(body, || self.place.note_progress()).await {
+        let holder = Holder::of(held.user.as_deref(), self.place.client);
+        let upload = Upload::new(self.state.request_budget.lease(holder.clone()), REQUEST_BODY_BYTES_MAX);
+        let body = match upload.read(body, || self.place.note_progress()).await {
+            // No front reads the body of a GET, and it must not keep its room during a long poll.
+            Ok(_) if head.method == Method::GET => Bytes::new(),
             Ok(body) => body,
-            Err(answer) if is_api => return Ok(ApiError::unread(answer.status()).into()),
-            Err(answer) => return Ok(answer),
+            Err(Unread::NoRoom) => return Err(Refused::Overloaded),
+            Err(unread) => {
+                let mut answer = if is_api { ApiError::from(unread).into() } else { unread_body(unread) };
+                answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+                return Ok(answer);
+            }
         };
         self.place.set_active().await.map_err(|Overloaded| Refused::Overloaded)?;
-        let request = request::Request { head, path, user, body, visit };
-        if is_api {
-            Ok(api::answer(request, &self.state).await)
-        } else {
-            front::answer(self.protocol, request, &self.state).await
+        let lease = &*held.lease.insert(self.state.response_budget.lease(holder));
+        let request = request::Request { head, path, user: user.as_ref(), body, visit, lease };
+        self.answer_within_budget(request, is_api).await
+    }
+
+    /// A response without room is dropped, because it must not wait in memory. A GET is repeated once there is room.
+    async fn answer_within_budget(&self, request: request::Request<'_>, is_api: bool) -> Result<Answer, Refused> {
+        let mut may_repeat = request.head.method == Method::GET;
+        loop {
+            let answer = if is_api {
+                api::answer(request.clone(), &self.state).await
+            } else {
+                front::answer(self.protocol, request.clone(), &self.state).await?
+            };
+            let size = answer.body().len();
+            if request.lease.settle(size) {
+                return Ok(answer);
+            }
+            drop(answer);
+            if !may_repeat {
+                return Err(Refused::ResponseDropped);
+            }
+            request.lease.grow(size).await.map_err(|Overloaded| Refused::Overloaded)?;
+            may_repeat = false;
         }
     }
 
@@ -263,8 +292,8 @@ fn violated_rule(access: &Access, headers: &HeaderMap) -> Reason {
     }
 }
 
-fn whole(body: Bytes) -> Either<Full<Bytes>, synod_console::Body> {
-    Either::Left(Full::new(body))
+fn whole(body: Bytes) -> Either<Download, synod_console::Body> {
+    Either::Left(body.into())
 }
 
 /// What a request leaves to its connection.
@@ -274,47 +303,8 @@ struct Held {
     user: Option<String>,
     /// Counts for that user until the response is written.
     permit: Option<Permit>,
-}
-
-/// The body of a response that the client has not read yet.
-struct Unwritten {
-    body: Bytes,
-    _permit: Option<Permit>,
-    _written: Option<oneshot::Sender<()>>,
-}
-
-impl Unwritten {
-    /// Keeps `permit` as long as the body. Closes the connection if a large one is not read in time.
-    fn track(body: Bytes, permit: Option<Permit>, place: &Place) -> Bytes {
-        let written = (body.len() > SOCKET_BUFFER_BYTES).then(|| {
-            let ((written, done), close) = (oneshot::channel(), place.closer());
-            tokio::spawn(
-                async move { tokio::time::timeout(BODY_TIME_MAX, done).await.map_err(|_| close.notify_one()) },
-            );
-            written
-        });
-        Bytes::from_owner(Self { body, _permit: permit, _written: written })
-    }
-}
-
-impl AsRef<[u8]> for Unwritten {
-    fn as_ref(&self) -> &[u8] {
-        &self.body
-    }
-}
-
-/// Reads a body, and calls `note_progress` for each of its parts.
-async fn read(body: Incoming, note_progress: impl Fn()) -> Result<Bytes, Answer> {
-    let body = body.map_frame(move |frame| {
-        note_progress();
-        frame
-    });
-    let reading = tokio::time::timeout(BODY_TIME_MAX, Limited::new(body, REQUEST_BODY_BYTES_MAX).collect());
-    match reading.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(body) => Ok(body.to_bytes()),
-        Err(error) if error.is::<http_body_util::LengthLimitError>() => Err(too_large()),
-        Err(_) => Err(json(StatusCode::BAD_REQUEST, error_answer(b"", SERVER_ERROR, "the request is incomplete"))),
-    }
+    /// The room for the response.
+    lease: Option<Lease>,
 }
 
 fn with_cors(mut answer: Answer, allowed: Option<HeaderValue>) -> Answer {
@@ -336,8 +326,11 @@ const CORS: [(HeaderName, &str); 5] = [
     (HeaderName::from_static("access-control-allow-private-network"), "true"),
 ];
 
-/// A socket takes a response of this size at once.
-const SOCKET_BUFFER_BYTES: usize = 16 << 10;
+/// The largest head of a request to a gateway, and so the buffer of each connection, in bytes: twice that of a node, for access tokens.
+const HEAD_BYTES_MAX: usize = 32 << 10;
+
+/// The same for Sawtooth's REST API, whose URLs list IDs: the longest URL that hyper takes, and some headers.
+const SAWTOOTH_HEAD_BYTES_MAX: usize = 72 << 10;
 
 /// The delay of a response with status 429. Each request costs the check of a token, so a flood must not come back at once.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);

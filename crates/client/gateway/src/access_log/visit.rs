@@ -98,7 +98,7 @@ impl<'l> Visit<'l> {
         let reason = match refused {
             Refused::Token(_) => Reason::Login,
             Refused::Forbidden(_) | Refused::NoRule { .. } => Reason::Rules,
-            Refused::TooManyRequests(_) | Refused::Overloaded => Reason::Limit,
+            Refused::TooManyRequests(_) | Refused::Overloaded | Refused::ResponseDropped => Reason::Limit,
             Refused::NotLogged => return refused,
         };
         self.write(asked, Some(reason)).await.err().unwrap_or(refused)

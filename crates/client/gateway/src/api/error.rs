@@ -9,8 +9,10 @@ use serde::{Deserialize, Serialize};
 use synod_client::governance::{GovernanceError, Refusal};
 use synod_client::{ClientError, Response};
 use synod_describe::pasted_keys::redact;
+use synod_types::text::shorten;
 
 use crate::answer::{Answer, json};
+use crate::upload::Unread;
 use crate::users::Refused;
 
 pub(crate) struct ApiError {
@@ -51,7 +53,7 @@ impl ApiError {
     pub fn new(status: u16, code: &str, message: impl Display, hint: impl Into<String>) -> Self {
         let error = ErrorDetail {
             code: code.into(),
-            message: message.to_string(),
+            message: shorten(&message.to_string()).into_owned(),
             hint: Some(hint.into()),
             reasons: Vec::new(),
         };
@@ -83,16 +85,6 @@ impl ApiError {
         Self::new(400, "RequestNotValid", redact(&message.to_string()), "compare the request with /openapi.json")
     }
 
-    /// The error for a body that the server has refused with this status.
-    pub fn unread(status: StatusCode) -> Self {
-        match status {
-            StatusCode::PAYLOAD_TOO_LARGE => {
-                Self::new(413, "BodyTooLarge", "the body exceeds 8 MiB", "send less at once")
-            }
-            _ => Self::invalid("the request is incomplete"),
-        }
-    }
-
     pub(super) fn invalid_response(error: impl Display) -> Self {
         let message = format!("a node sent an invalid response: {error}");
         Self::new(502, "InvalidResponse", message, "check that gateway and nodes have the same version")
@@ -119,6 +111,17 @@ impl From<ApiError> for Answer {
     }
 }
 
+impl From<Unread> for ApiError {
+    fn from(unread: Unread) -> Self {
+        match unread {
+            Unread::TooLarge(_) => Self::new(413, "BodyTooLarge", "the body exceeds 8 MiB", "send less at once"),
+            Unread::Incomplete => Self::invalid(unread),
+            Unread::TooSlow => Self::new(408, "BodyTooSlow", unread, "send fewer large requests at once"),
+            Unread::NoRoom => Refused::Overloaded.into(),
+        }
+    }
+}
+
 impl From<Refused> for ApiError {
     fn from(refused: Refused) -> Self {
         match refused {
@@ -129,6 +132,9 @@ impl From<Refused> for ApiError {
             Refused::TooManyRequests(_) => Self::new(429, "TooManyRequests", refused, "wait for earlier responses"),
             Refused::NotLogged => Self::new(503, "AccessLogFailed", refused, "tell the gateway's operator"),
             Refused::Overloaded => Self::new(503, "GatewayOverloaded", refused, "send fewer requests at once"),
+            Refused::ResponseDropped => {
+                Self::new(503, "ResponseDropped", refused, "repeat a write only with its request ID")
+            }
         }
     }
 }

@@ -33,6 +33,7 @@ pub use self::openapi::openapi;
 use self::route::Route;
 use crate::access_log::{Asked, Reason};
 use crate::answer::{Answer, json};
+use crate::budget::Lease;
 use crate::{GatewayState, request};
 
 /// A part of the JSON API. Everyone who may use a gateway acts as its identity, so each part is off until the operator enables it.
@@ -139,7 +140,8 @@ pub(crate) async fn answer(request: request::Request<'_>, state: &GatewayState) 
             request.admit(&route.rule_name()).await?;
         }
         let headers = &request.head.headers;
-        let context = Context { state, user: request.subject(), headers, expiry: expiry::in_headers(headers)? };
+        let expiry = expiry::in_headers(headers)?;
+        let context = Context { state, user: request.subject(), headers, expiry, lease: request.lease };
         let mut query = [parameters, request.head.uri.query().unwrap_or_default()].join("&");
         let is_write = route.method != GET && !["dry_run", "prepare_statement"].contains(&route.name);
         if is_write {
@@ -160,6 +162,8 @@ struct Context<'a> {
     headers: &'a HeaderMap,
     /// The caller's expiry of a write.
     expiry: Option<Expiry>,
+    /// The room for the response.
+    lease: &'a Lease,
 }
 
 impl<'a> Context<'a> {

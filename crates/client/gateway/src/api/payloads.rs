@@ -10,6 +10,8 @@ use super::actors::{ActorReference, Directory};
 use super::route::{Json, Route, routes};
 use super::values::{Base64, Digest, RequestId, TransactionId, Write, with_id};
 use super::{ApiError, ApiPart, Context, latest, parse};
+use crate::listener::Overloaded;
+use crate::users::Refused;
 
 pub(super) fn routes() -> Vec<Route> {
     routes! { Some(ApiPart::Payloads);
@@ -109,7 +111,8 @@ async fn create_payload(cx: Context<'_>, write: Write, Json(new): Json<NewPayloa
     // A retry at any gateway must have the same digest. The ledger gets another ID, so that it does not keep the salt.
     let salt: [u8; PAYLOAD_SALT_SIZE] = request_id.as_ref().map_or_else(random_bytes, |id| id.derive("salt"));
     let ledger_id = request_id.map(|id| id.derive_id("payload"));
-    let content = [&salt[..], &new.content.0].concat();
+    let mut content = new.content.0;
+    content.splice(..0, salt);
     let client = cx.expiring(&cx.state.client);
     let (details, txid) = client.create_payload_until(&holders, &content, new.expires_at.map(Time), ledger_id).await?;
     let record = &details.record;
@@ -144,6 +147,9 @@ async fn delete_payload(cx: Context<'_>, by: DeleteById, (): ()) -> Result<Paylo
 }
 
 async fn get_payload_content(cx: Context<'_>, by: ById, (): ()) -> Result<PayloadContent, ApiError> {
+    // Each content arrives on a connection of its own, so it needs its room first. Base64 adds a third.
+    let size = cx.state.client.payload(by.id).await?.size as usize;
+    cx.lease.grow(size + size / 3).await.map_err(|Overloaded| Refused::Overloaded)?;
     let stored = cx.state.client.read_payload(by.id).await?;
     let (salt, content) = stored.split_at(stored.len().min(PAYLOAD_SALT_SIZE));
     Ok(PayloadContent { salt: Base64(salt.into()), content: Base64(content.into()) })

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{ApiError, ApiPart, Context};
+use crate::json_size;
 
 pub(super) struct Route {
     pub method: Method,
@@ -61,6 +62,7 @@ impl<T: DeserializeOwned + JsonSchema> Body for Json<T> {
         if !body.trim_ascii_start().starts_with(b"{") {
             return Err(ApiError::invalid("the body is not a JSON object in UTF-8"));
         }
+        json_size::check(body).map_err(ApiError::invalid)?;
         serde_json::from_slice(body)
             .map(Self)
             .map_err(|error| ApiError::invalid(format!("the body is invalid: {error}")))

@@ -41,6 +41,17 @@ pub(crate) async fn forward(turns: &Turns, user: Option<&str>, endpoint: &str, b
     }
 }
 
+/// Whether the nodes may get `body` twice.
+pub(crate) fn only_reads(body: &[u8]) -> bool {
+    let is_read = |request: jsonrpc::Request<'_>| match request.method.split_once('_') {
+        Some(("eth" | "debug" | "net" | "web3" | "txpool", _)) => !SENDING.contains(&&*request.method),
+        Some((_, name)) => ["get", "call", "find"].iter().any(|verb| name.starts_with(verb)),
+        None => false,
+    };
+    let Ok(body) = jsonrpc::Body::parse(body) else { return false };
+    body.items.into_iter().all(|item| jsonrpc::Request::parse(item).is_ok_and(is_read))
+}
+
 /// A node's refusal of the whole request as a JSON-RPC error.
 fn refusal(body: &[u8], response: &Response) -> Bytes {
     let code = match response.status {
@@ -63,8 +74,7 @@ fn no_answer(error: &ClientError) -> String {
 /// An error response to `body`: with the id of a single call, or with a null id for batches and malformed bodies.
 pub(crate) fn error_answer(body: &[u8], code: i32, message: &str) -> Bytes {
     let id = match serde_json::from_slice(body).map(jsonrpc::Request::parse) {
-        // A refusal counts towards no quota, so it must be small.
-        Ok(Ok(jsonrpc::Request { id: Some(id), .. })) if id.get().len() <= 256 => id.get(),
+        Ok(Ok(jsonrpc::Request { id: Some(id), .. })) => id.get(),
         _ => "null",
     };
     with_error(id, &json!({"code": code, "message": message}).to_string()).into()
@@ -87,6 +97,7 @@ pub(crate) fn with_request_id(answer: &[u8], item: &RawValue) -> Option<String> 
 
 /// The error response `error` with an id.
 pub(crate) fn with_error(id: &str, error: &str) -> String {
+    let id = jsonrpc::id_of_error(id);
     format!(r#"{{"jsonrpc":"2.0","id":{id},"error":{error}}}"#)
 }
 

@@ -7,6 +7,7 @@ mod batch;
 pub(crate) mod endpoint;
 pub(crate) mod filters;
 pub(crate) mod forward;
+mod frames;
 pub(crate) mod pool;
 mod principals;
 pub(crate) mod refusals;
@@ -24,24 +25,29 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 
 use self::filters::Upstream;
 use self::forward::ForwardedResponse;
-use self::refusals::too_large;
+use self::refusals::unread_body;
 use crate::access_log::{Asked, Reason, Visit};
 use crate::answer::{Answer, json, with_txid};
+use crate::budget::Lease;
+use crate::upload::Unread;
 use crate::users::{Refused, User};
 use crate::{GatewayState, rights};
 
-/// Answers a JSON-RPC body, if the user's rules or the token's rights allow it.
+/// Answers a JSON-RPC body, if the user's rules or the token's rights allow it. `lease` gets the room for the nodes' responses.
 pub(crate) async fn json_rpc(
     user: Option<&User>,
     endpoint: &str,
     body: Bytes,
     state: &GatewayState,
     visit: &Visit<'_>,
+    lease: &Lease,
 ) -> Result<Answer, Refused> {
-    let upstream = Upstream { turns: &state.turns, user: user.map(|user| &*user.subject), endpoint };
+    let upstream =
+        Upstream { turns: &state.turns, user: user.map(|user| &*user.subject), endpoint, lease: Some(lease) };
     let is_logged = visit.is_logged();
     let (asked, decision) = if body.len() > INLINE_CHECK_BYTES_MAX && (user.is_some() || is_logged) {
         let (user, endpoint, body) = (user.cloned(), endpoint.to_owned(), body.clone());
@@ -58,9 +64,16 @@ pub(crate) async fn json_rpc(
         return Ok(json(StatusCode::OK, refusal));
     }
     visit.decide(asked, decision).await?;
-    let Some(body) = state.payloads.attach(body) else { return Ok(too_large()) };
+    let sent_bytes = body.len();
+    let Some(attached) = state.payloads.attach(body) else {
+        return Ok(unread_body(Unread::TooLarge(REQUEST_BODY_BYTES_MAX)));
+    };
+    let room = state.request_budget.lease(lease.holder.clone());
+    if attached.len() > sent_bytes && !room.try_grow(attached.len()) {
+        return Err(Refused::Overloaded);
+    }
     state.requests.fetch_add(1, Ordering::Relaxed);
-    let ForwardedResponse { body, txid } = batch::answer(state, upstream, body).await;
+    let ForwardedResponse { body, txid } = batch::answer(state, upstream, attached).await;
     Ok(with_txid(json(StatusCode::OK, body), txid))
 }
 

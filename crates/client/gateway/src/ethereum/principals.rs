@@ -9,14 +9,17 @@ use synod_describe::pasted_keys::{LooksLikeKey, NO_SUCH_ACTOR, NamedIds};
 use synod_evm::jsonrpc::{Body, CHECK_RULES, Request, SET_MANAGER, SET_RULES, mentions};
 use synod_governance::limits::ACTIONS_MAX;
 
-use crate::GatewayState;
 use crate::ethereum::filters::RpcError;
 use crate::ethereum::forward::{LIMIT_EXCEEDED, SERVER_ERROR, error_answer, with_request_id};
 use crate::ethereum::registry_calls::{self, Unchecked};
+use crate::json_size::TooManyValues;
+use crate::{GatewayState, json_size};
 
 /// The result of `synod_publishedIds`. It includes the IDs of the certificates among the parameters, for a proposal that admits them.
 pub(super) async fn published_ids(state: &GatewayState, params: Option<&RawValue>) -> Result<String, RpcError> {
-    let certificates: Vec<String> = serde_json::from_str(params.map_or("[]", RawValue::get))
+    let params = params.map_or("[]", RawValue::get);
+    json_size::check(params.as_bytes()).map_err(|error| RpcError::new(LIMIT_EXCEEDED, &error.to_string()))?;
+    let certificates: Vec<String> = serde_json::from_str(params)
         .map_err(|_| RpcError::new(INVALID_PARAMS, "the parameters must be certificates in PEM"))?;
     if certificates.len() > ACTIONS_MAX {
         return Err(RpcError::new(INVALID_PARAMS, &format!("a proposal admits at most {ACTIONS_MAX} actors")));
@@ -43,6 +46,7 @@ pub(super) async fn refusal(state: &GatewayState, user: Option<&str>, body: &Byt
             Err(error) => (SERVER_ERROR, error.to_string()),
         },
         Err(Unchecked::LooksLikeKey) => (INVALID_PARAMS, LooksLikeKey::MESSAGE.to_owned()),
+        Err(Unchecked::TooManyValues) => (LIMIT_EXCEEDED, TooManyValues.to_string()),
         Err(Unchecked::TooMany) => {
             (LIMIT_EXCEEDED, "the request has too many calls of the registry; split it".to_owned())
         }
@@ -82,9 +86,11 @@ fn named_ids(body: &[u8]) -> Result<NamedIds, Unchecked> {
     for item in body.items {
         if let Ok(Request { method, params: Some(params), .. }) = Request::parse(item)
             && METHODS.contains(&&*method)
-            && let Ok(params) = serde_json::from_str::<Value>(params.get())
         {
-            named.add(&params)?;
+            json_size::check(params.get().as_bytes()).map_err(|TooManyValues| Unchecked::TooManyValues)?;
+            if let Ok(params) = serde_json::from_str::<Value>(params.get()) {
+                named.add(&params)?;
+            }
         }
     }
     Ok(named)

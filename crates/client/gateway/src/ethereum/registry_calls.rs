@@ -25,6 +25,7 @@ const SELECTOR_PADDING: &str = "000000000000000000000000000000000000000000000000
 pub(super) enum Unchecked {
     LooksLikeKey,
     TooMany,
+    TooManyValues,
 }
 
 /// Whether `body` may contain a call of the registry.

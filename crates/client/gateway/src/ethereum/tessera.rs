@@ -140,8 +140,8 @@ impl Payload {
 /// The longest parameters of GoQuorum's transactions, without the payload: hundreds of parties. Parsed, they take up to a hundred times as much.
 const PARAMS_BYTES_MAX: usize = 32 << 10;
 
-/// The payloads of GoQuorum's transactions in a gateway's memory, in bytes: thousands of deployments. Beyond it, the user with most loses the oldest.
-const PAYLOADS_BYTES_MAX: usize = 128 << 20;
+/// The payloads of GoQuorum's transactions in a gateway's memory, in bytes: hundreds of deployments. Beyond it, the user with most loses the oldest.
+const PAYLOADS_BYTES_MAX: usize = 16 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -4,38 +4,40 @@
 //! gives no more access than its token.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{SinkExt as _, Stream, StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use serde_json::value::RawValue;
 use synod_evm::jsonrpc::Request;
-use synod_types::limits::REQUEST_BODY_BYTES_MAX;
+use tokio::io::BufWriter;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
-use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
-use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::examine;
+use super::frames::{self, Reader, Received, Stop};
 use super::refusals::refused_answer;
 use crate::access_log::{Asked, Origin, Visit};
 use crate::answer::{Answer, BODY_TIME_MAX, text};
+use crate::budget::{Holder, Lease};
 use crate::ethereum::batch::member;
 use crate::ethereum::endpoint::endpoint;
-use crate::ethereum::filters::{Upstream, parameter};
+use crate::ethereum::filters::{Id, Upstream, parameter};
 use crate::ethereum::subscriptions::{Ended, Subscription};
 use crate::ethereum::{ETHEREUM_PATHS, json_rpc};
 use crate::idle::IdleConnections;
 use crate::listener::{Overloaded, Place};
+use crate::pace::Pace;
 use crate::quota::{CONNECTIONS_MAX, Permit, Quota};
 use crate::request::authenticate;
 use crate::users::Refused;
@@ -62,7 +64,7 @@ const QUOTA_PAUSE: Duration = Duration::from_millis(5);
 /// The time between pings. A connection ends if nothing arrives for twice as long.
 const PING_EVERY: Duration = Duration::from_secs(30);
 
-/// The pause after a control frame. Pongs wait in memory, so a client must not get them faster.
+/// The pause after a control frame. No quota counts them, so a client must not keep the gateway busy with them.
 const CONTROL_PAUSE: Duration = Duration::from_millis(10);
 
 const SUBSCRIBE: &str = "eth_subscribe";
@@ -114,6 +116,12 @@ struct Caller {
     user: Option<String>,
 }
 
+impl Caller {
+    fn holder(&self) -> Holder {
+        Holder::of(self.user.as_deref(), self.origin.client)
+    }
+}
+
 /// The response to a handshake, and the WebSocket if it is accepted.
 pub(crate) async fn accept(
     state: &GatewayState,
@@ -152,11 +160,11 @@ pub(crate) async fn accept(
 impl Upgrade {
     /// Serves the connection until it ends.
     pub(crate) async fn serve(self, state: Arc<GatewayState>) -> Option<()> {
-        let size_max = Some(REQUEST_BODY_BYTES_MAX);
-        let config =
-            WebSocketConfig::default().read_buffer_size(4 << 10).max_message_size(size_max).max_frame_size(size_max);
-        let stream = TokioIo::new(self.upgrading.await.ok()?);
-        let (mut sink, source) = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await.split();
+        let (source, sink) = tokio::io::split(TokioIo::new(self.upgrading.await.ok()?));
+        let reader = Reader::new(source, Arc::clone(&state.request_budget), self.caller.holder());
+        // The stream keeps an unfinished read, so that `select!` may cancel its `next`.
+        let source = pin!(stream::unfold(reader, |mut reader| async move { Some((reader.next().await, reader)) }));
+        let mut sink = BufWriter::new(sink);
         let (out, mut outgoing) = mpsc::channel(1);
         let connection = Arc::new(Connection {
             state,
@@ -164,20 +172,27 @@ impl Upgrade {
             out,
             subscriptions: Mutex::default(),
             turn: Default::default(),
+            unwritten: Mutex::default(),
         });
         let write = async {
             let mut pings = tokio::time::interval_at(tokio::time::Instant::now() + PING_EVERY, PING_EVERY);
             loop {
-                let Outgoing { messages, _permit } = tokio::select! {
+                let Outgoing { messages, _permit, _lease } = tokio::select! {
                     next = outgoing.recv() => next?,
                     _ = pings.tick() => match connection.has_user() {
-                        true => Message::Ping(Bytes::new()).into(),
+                        true => Frame::ping(Bytes::new()).into(),
                         false => close(&Ended::Refused).into(),
                     },
                 };
-                let is_last = messages.last().is_some_and(Message::is_close);
-                let mut messages = stream::iter(messages).map(Ok);
-                timeout(BODY_TIME_MAX, sink.send_all(&mut messages)).await.ok()?.ok().filter(|()| !is_last)?;
+                let pace = Pace::start();
+                tokio::select! {
+                    biased;
+                    written = timeout(BODY_TIME_MAX, frames::write(&mut sink, &messages, &pace)) => written.ok()?.ok()?,
+                    () = pace.too_slow(&connection.state.response_budget, || connection.unwritten_bytes()) => return None,
+                }
+                if messages.last().is_some_and(frames::is_close) {
+                    return None;
+                }
             }
         };
         tokio::select! {
@@ -192,34 +207,36 @@ struct Connection {
     caller: Caller,
     out: mpsc::Sender<Outgoing>,
     /// By ID. A subscription ends when its entry is dropped.
-    subscriptions: Mutex<HashMap<String, oneshot::Sender<()>>>,
+    subscriptions: Mutex<HashMap<Id, oneshot::Sender<()>>>,
     /// One subscription at a time queries the nodes and holds results, which may take megabytes.
     turn: tokio::sync::Mutex<()>,
+    /// The room of the large messages that wait for the client.
+    unwritten: Mutex<Vec<Weak<Lease>>>,
 }
 
 /// Messages that are written at once, with one deadline.
 struct Outgoing {
-    messages: Vec<Message>,
-    /// Stands for their memory.
+    messages: Vec<Frame>,
     _permit: Option<Permit>,
+    _lease: Option<Arc<Lease>>,
 }
 
-impl From<Message> for Outgoing {
-    fn from(message: Message) -> Self {
-        Self { messages: vec![message], _permit: None }
+impl From<Frame> for Outgoing {
+    fn from(message: Frame) -> Self {
+        Self { messages: vec![message], _permit: None, _lease: None }
     }
 }
 
 /// A subscription whose ID the client is about to get.
 struct Started {
-    name: String,
+    name: Id,
     subscription: Subscription,
     cancelled: oneshot::Receiver<()>,
 }
 
 impl Connection {
     /// Dropping this future ends all requests and subscriptions.
-    async fn read(self: Arc<Self>, mut source: impl Stream<Item = Result<Message, Error>> + Unpin) -> Option<()> {
+    async fn read(self: Arc<Self>, mut source: impl Stream<Item = Result<Received, Stop>> + Unpin) -> Option<()> {
         let (mut requests, mut subscriptions) = (JoinSet::new(), JoinSet::new());
         let eviction = Arc::new(Notify::new());
         let mut idle = None;
@@ -242,11 +259,18 @@ impl Connection {
                 }
                 Some(_) = subscriptions.join_next() => {}
                 message = timeout(2 * PING_EVERY, source.next()), if requests.is_empty() || permit.is_some() => {
-                    let message = message.ok()??.ok()?;
-                    if message.is_text() || message.is_binary() {
-                        requests.spawn(Arc::clone(&self).respond(message.into_data(), permit));
-                    } else {
-                        tokio::time::sleep(CONTROL_PAUSE).await;
+                    match message.ok()?? {
+                        Ok(Received::Message(body)) => _ = requests.spawn(Arc::clone(&self).respond(body, permit)),
+                        Ok(Received::Ping(payload)) => {
+                            self.out.send(Frame::pong(payload).into()).await.ok()?;
+                            tokio::time::sleep(CONTROL_PAUSE).await;
+                        }
+                        Ok(Received::Pong) => tokio::time::sleep(CONTROL_PAUSE).await,
+                        Err(stop) => {
+                            self.out.send(stop.reply()?.into()).await.ok()?;
+                            // The writer ends the connection after that frame.
+                            return std::future::pending().await;
+                        }
                     }
                 }
                 () = tokio::time::sleep(QUOTA_PAUSE), if may_overlap && permit.is_none() => {}
@@ -256,11 +280,8 @@ impl Connection {
 
     /// Ends an evicted connection. The writer ends first, unless the client does not read.
     async fn give_way(&self) -> Option<()> {
-        let frame = CloseFrame {
-            code: CloseCode::Again,
-            reason: "the connection was idle, and another needs its place".into(),
-        };
-        self.out.try_send(Message::Close(Some(frame)).into()).ok()?;
+        let frame = frames::close(CloseCode::Again, "the connection was idle, and another needs its place");
+        self.out.try_send(frame.into()).ok()?;
         tokio::time::sleep(EVICTION_PAUSE).await;
         None
     }
@@ -270,24 +291,40 @@ impl Connection {
         let visit = Visit::new(self.state.access_log.as_deref(), self.caller.origin);
         // Also if the token has expired since the handshake.
         self.caller.user.iter().for_each(|subject| visit.set_user(subject));
-        let (answer, started, user_permit) = match self.answer(body.clone(), &visit).await {
+        let lease = self.state.response_budget.lease(self.caller.holder());
+        let answered = match self.answer(body.clone(), &visit, &lease).await {
+            Ok((answer, ..)) if !lease.settle(answer.len()) => Err(Refused::ResponseDropped),
+            answered => answered,
+        };
+        let (answer, started, user_permit) = match answered {
             Ok(answered) => answered,
             Err(refused) => (refused_answer(&body, &visit.refuse(Asked::default(), refused).await), None, None),
         };
         drop(body);
-        let messages = if answer.is_empty() { Vec::new() } else { vec![Message::Text(answer.try_into().ok()?)] };
-        let delivered = self.deliver(messages, user_permit).await;
+        let messages = if answer.is_empty() { Vec::new() } else { vec![frames::text(answer)] };
+        let delivered = self.deliver(messages, user_permit, lease).await;
         drop(permit);
         self.close_after_error(delivered).await;
         started
     }
 
     /// Queues messages with a deadline, so that a client cannot hold them in memory by reading slowly.
-    async fn deliver(&self, messages: Vec<Message>, _permit: Option<Permit>) -> Result<(), Ended> {
+    async fn deliver(&self, messages: Vec<Frame>, _permit: Option<Permit>, lease: Lease) -> Result<(), Ended> {
         if messages.is_empty() {
             return Ok(());
         }
-        self.out.send_timeout(Outgoing { messages, _permit }, BODY_TIME_MAX).await.map_err(|_| Ended::TooSlow)
+        let _lease = (lease.weight() > 0).then(|| Arc::new(lease));
+        if let Some(lease) = &_lease {
+            let mut unwritten = lock(&self.unwritten);
+            unwritten.retain(|lease| lease.strong_count() > 0);
+            unwritten.push(Arc::downgrade(lease));
+        }
+        self.out.send_timeout(Outgoing { messages, _permit, _lease }, BODY_TIME_MAX).await.map_err(|_| Ended::TooSlow)
+    }
+
+    /// What this client keeps from others because it has not read it yet.
+    fn unwritten_bytes(&self) -> usize {
+        lock(&self.unwritten).iter().filter_map(Weak::upgrade).map(|lease| lease.weight()).sum()
     }
 
     async fn close_after_error(&self, result: Result<(), Ended>) {
@@ -301,6 +338,7 @@ impl Connection {
         &self,
         body: Bytes,
         visit: &Visit<'_>,
+        lease: &Lease,
     ) -> Result<(Bytes, Option<Started>, Option<Permit>), Refused> {
         let (state, Caller { headers, path, endpoint, .. }) = (&self.state, &self.caller);
         let (user, permit, _) = authenticate(state, headers, path, visit)?;
@@ -308,7 +346,10 @@ impl Connection {
             Ok(Ok(Request { id: Some(id), method, params })) if method == SUBSCRIBE || method == SUBSCRIBE_IN_GROUP => {
                 let (asked, decision) = examine(user.as_ref(), endpoint, &body, visit.is_logged());
                 visit.decide(asked, decision).await?;
-                match state.subscriptions.subscribe(self.upstream(), &method, params.map_or("[]", RawValue::get)).await
+                match state
+                    .subscriptions
+                    .subscribe(self.upstream(lease), &method, params.map_or("[]", RawValue::get))
+                    .await
                 {
                     Ok(subscription) => {
                         let started = self.register(subscription);
@@ -321,19 +362,19 @@ impl Connection {
                 if method == UNSUBSCRIBE || method == UNSUBSCRIBE_IN_GROUP =>
             {
                 visit.decide(Asked::json_rpc(endpoint, &body), Ok(())).await?;
-                let name = parameter::<String>(params.map_or("[]", RawValue::get), usize::from(method != UNSUBSCRIBE));
+                let name = parameter::<Id>(params.map_or("[]", RawValue::get), usize::from(method != UNSUBSCRIBE));
                 let existed = name.map(|name| lock(&self.subscriptions).remove(&name).is_some().to_string());
                 (member(id.get(), existed).into(), None)
             }
-            _ => (json_rpc(user.as_ref(), endpoint, body.clone(), state, visit).await?.into_body(), None),
+            _ => (json_rpc(user.as_ref(), endpoint, body.clone(), state, visit, lease).await?.into_body(), None),
         };
         Ok((answer, started, permit))
     }
 
     fn register(&self, subscription: Subscription) -> Started {
-        let name = alloy_primitives::hex::encode_prefixed(synod_crypto::random_bytes::<16>());
+        let name = Id::random();
         let (cancel, cancelled) = oneshot::channel();
-        lock(&self.subscriptions).insert(name.clone(), cancel);
+        lock(&self.subscriptions).insert(name, cancel);
         Started { name, subscription, cancelled }
     }
 
@@ -348,10 +389,16 @@ impl Connection {
                 } else {
                     None
                 };
-                let results = subscription.results(self.upstream()).await?;
+                let lease = self.state.response_budget.lease(self.caller.holder());
+                let results = subscription.results(self.upstream(&lease)).await?;
                 self.check_access()?;
-                let messages = results.into_iter().map(|result| subscription.notification(&name, &result).into());
-                self.deliver(messages.collect(), permit).await?;
+                let notification = |result: Box<RawValue>| frames::text(subscription.notification(name, &result));
+                let messages: Vec<_> = results.into_iter().map(notification).collect();
+                let size = messages.iter().map(Frame::len).sum();
+                if !lease.settle(size) {
+                    lease.grow(size).await.map_err(|Overloaded| Ended::NoRoom)?;
+                }
+                self.deliver(messages, permit, lease).await?;
             }
         };
         let ended: Result<(), Ended> = tokio::select! {
@@ -391,13 +438,14 @@ impl Connection {
             .map_err(|_| Ended::Refused)
     }
 
-    fn upstream(&self) -> Upstream<'_> {
-        Upstream { turns: &self.state.turns, user: self.caller.user.as_deref(), endpoint: &self.caller.endpoint }
+    fn upstream<'a>(&'a self, lease: &'a Lease) -> Upstream<'a> {
+        let Caller { user, endpoint, .. } = &self.caller;
+        Upstream { turns: &self.state.turns, user: user.as_deref(), endpoint, lease: Some(lease) }
     }
 }
 
-fn close(ended: &Ended) -> Message {
-    Message::Close(Some(CloseFrame { code: CloseCode::Policy, reason: ended.to_string().into() }))
+fn close(ended: &Ended) -> Frame {
+    frames::close(CloseCode::Policy, &ended.to_string())
 }
 
 #[cfg(test)]

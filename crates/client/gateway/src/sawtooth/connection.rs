@@ -18,7 +18,7 @@ use super::messages::{
     Subscribe, Written, kind,
 };
 use super::processors::Job;
-use super::zmtp::{Socket, invalid};
+use super::zmtp::{FRAME_BYTES_MAX, IDLE_FRAME_BYTES_MAX, Socket, invalid};
 use crate::access_log::{AccessLog, Asked, Origin, Reason, Visit};
 use crate::listener::Place;
 
@@ -83,8 +83,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> io::Result<()> {
         loop {
             let (is_idle, poll_at) = (self.job.is_none(), self.subscription.as_ref().map(Subscription::poll_at));
+            let bytes_max = if is_idle { IDLE_FRAME_BYTES_MAX } else { FRAME_BYTES_MAX };
             tokio::select! {
-                frame = self.socket.receive() => self.on_message(decode(frame?)?).await?,
+                frame = self.socket.receive(bytes_max) => self.on_message(decode(frame?)?).await?,
                 Some(job) = jobs.recv(), if is_idle => {
                     self.send(kind::PROCESS, job.request.context_id.clone(), job.request.encode_to_vec()).await?;
                     (self.job, self.deadline) = (Some(job), Instant::now() + PROCESS_TIME_MAX);

@@ -16,7 +16,10 @@ pub(super) struct Socket<S> {
 }
 
 /// The largest message from a Sawtooth processor, in bytes: twice what a batch may write.
-const FRAME_BYTES_MAX: u64 = 8 << 20;
+pub(super) const FRAME_BYTES_MAX: u64 = 8 << 20;
+
+/// The largest message from a Sawtooth subscriber, or from a processor without a transaction, in bytes. Only one processor has one at a time.
+pub(super) const IDLE_FRAME_BYTES_MAX: u64 = 256 << 10;
 
 /// How long a Sawtooth processor or subscriber may take for its greeting, and to read a message.
 const TRANSFER_TIME_MAX: Duration = Duration::from_secs(30);
@@ -46,9 +49,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
     }
 
     /// The next message. Commands are skipped: the peer's `READY` changes nothing. Safe to cancel.
-    pub async fn receive(&mut self) -> io::Result<Bytes> {
+    pub async fn receive(&mut self, bytes_max: u64) -> io::Result<Bytes> {
         loop {
-            match self.take_frame()? {
+            match self.take_frame(bytes_max)? {
                 Some((flags, _)) if flags & COMMAND != 0 => {}
                 Some((flags, _)) if flags & MORE != 0 => return Err(invalid("a message has several frames")),
                 Some((_, frame)) => return Ok(frame),
@@ -72,11 +75,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         timeout(TRANSFER_TIME_MAX, self.stream.write_all(&frame)).await?
     }
 
-    fn take_frame(&mut self) -> io::Result<Option<(u8, Bytes)>> {
+    fn take_frame(&mut self, bytes_max: u64) -> io::Result<Option<(u8, Bytes)>> {
         let Some((&flags, rest)) = self.input.split_first() else { return Ok(None) };
         let digits = if flags & LONG == 0 { 1 } else { 8 };
         let Some(size) = rest.get(..digits).map(|mut size| size.get_uint(digits)) else { return Ok(None) };
-        if size > FRAME_BYTES_MAX {
+        if size > bytes_max {
             return Err(invalid("a message is too large"));
         }
         if rest.len() < digits + size as usize {
@@ -85,6 +88,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
         self.input.advance(1 + digits);
         // A copy: a slice would keep the whole buffer as long as a small value from it.
         let frame = Bytes::copy_from_slice(&self.input.split_to(size as usize));
+        if size > IDLE_FRAME_BYTES_MAX {
+            // The connection must not keep the allocation of a large message.
+            self.input = BytesMut::from(&self.input[..]);
+        }
         Ok(Some((flags, frame)))
     }
 }
@@ -104,7 +111,7 @@ mod tests {
         let sent = [greeting, &[0; 48], frames].concat();
         tokio::spawn(async move { tokio::io::copy(&mut from_us, &mut tokio::io::sink()).await });
         tokio::spawn(async move { to_us.write_all(&sent).await.and(to_us.shutdown().await) });
-        async { Socket::accept(ours).await?.receive().await }.await.map_err(|error| error.kind())
+        async { Socket::accept(ours).await?.receive(FRAME_BYTES_MAX).await }.await.map_err(|error| error.kind())
     }
 
     #[tokio::test]

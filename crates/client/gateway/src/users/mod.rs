@@ -64,9 +64,14 @@ pub(crate) enum Refused {
     /// The user with this subject has too many requests in flight: status 429.
     #[error("this user has too many requests in flight; send batches instead")]
     TooManyRequests(String),
-    /// The port has as many active connections as it may: status 503.
+    /// The port has as many active connections as it may, or the body has found no room: status 503.
     #[error("the gateway has too many requests in flight, and has not begun this one; try again")]
     Overloaded,
+    /// The response has found no room: status 503.
+    #[error(
+        "the gateway has no room for a large response now, but the request may have run; check its result, or try again"
+    )]
+    ResponseDropped,
     /// The access log has not taken the line of the request: status 503.
     #[error("the gateway cannot write its access log, and has not begun this request")]
     NotLogged,

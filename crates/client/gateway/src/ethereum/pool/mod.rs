@@ -72,7 +72,8 @@ impl Pool {
             // A round follows either way.
             let _ = timeout(pause, wake.notified()).await;
             let Some(round) = lock(&self.queues).begin_round(&sender) else { continue };
-            let upstream = Upstream { turns: &turns, user: round.user.as_deref(), endpoint: &sender.instance };
+            let upstream =
+                Upstream { turns: &turns, user: round.user.as_deref(), endpoint: &sender.instance, lease: None };
             if !round.is_ready
                 && let Ok(next) = upstream.nonce(sender.address).await
             {

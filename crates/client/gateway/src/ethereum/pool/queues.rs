@@ -312,7 +312,7 @@ fn outbids(new: &PendingTransaction, old: &PendingTransaction) -> bool {
 const EARLY_MAX: usize = 16_384;
 
 /// The memory of all held transactions, in bytes. A user who logs in gets a sixteenth.
-const POOL_BYTES_MAX: usize = 256 << 20;
+const POOL_BYTES_MAX: usize = 32 << 20;
 
 /// The most held transactions of one sender: enough for scripts that send everything at once.
 const EARLY_PER_SENDER_MAX: usize = 1_024;

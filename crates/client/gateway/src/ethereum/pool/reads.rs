@@ -3,10 +3,10 @@
 //! The nodes answer each of these requests first, so they check its parameters and its login. A user sees only the transactions
 //! that this user has sent. The pending nonce counts all, as it does on the nodes.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use alloy_primitives::{Address, B256};
-use serde_json::json;
 use serde_json::value::RawValue;
 use synod_evm::PendingTransaction;
 
@@ -117,15 +117,24 @@ const LISTINGS_MAX: usize = 2;
 
 /// The transactions by state, sender and nonce; or by state and nonce, for `only` one sender.
 fn content(listed: &[Listed], only: Option<Address>, render: Render, written: &mut usize) -> Result<String, RpcError> {
-    let mut all = json!({"pending": {}, "queued": {}});
+    // The entries stay text, because their trees would take ten times the memory.
+    type ByNonce = BTreeMap<u64, Box<RawValue>>;
+    let mut pending = BTreeMap::<String, ByNonce>::new();
+    let mut queued = pending.clone();
     let wanted = listed.iter().filter(|listed| only.is_none_or(|only| only == listed.sender));
     for Listed { sender, is_ready, transaction } in wanted {
-        let state = &mut all[if *is_ready { "pending" } else { "queued" }];
-        let nonces = if only.is_some() { state } else { &mut state[sender.to_string()] };
-        let entry = write(transaction, render, written)?;
-        nonces[transaction.nonce().to_string()] = serde_json::from_str(&entry).unwrap_or_default();
+        let state = if *is_ready { &mut pending } else { &mut queued };
+        let entry = RawValue::from_string(write(transaction, render, written)?).expect("an entry is JSON");
+        state.entry(sender.to_string()).or_default().insert(transaction.nonce(), entry);
     }
-    Ok(all.to_string())
+    let [pending, queued] = [pending, queued].map(|state| {
+        let json = match only {
+            Some(_) => serde_json::to_string(&state.into_values().next().unwrap_or_default()),
+            None => serde_json::to_string(&state),
+        };
+        json.expect("raw JSON serialises")
+    });
+    Ok(format!(r#"{{"pending":{pending},"queued":{queued}}}"#))
 }
 
 fn write(transaction: &PendingTransaction, render: Render, written: &mut usize) -> Result<String, RpcError> {

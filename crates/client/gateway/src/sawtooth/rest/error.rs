@@ -3,6 +3,7 @@
 use hyper::StatusCode;
 use serde_json::json;
 use synod_sawtooth::{InvalidBatch, Kind};
+use synod_types::text::shorten;
 
 use super::LISTED_MAX;
 use crate::answer::{self, Answer};
@@ -86,7 +87,7 @@ impl Error {
             Self::StateNotFound => (404, 75, "State Not Found"),
             Self::ReceiptNotFound => (404, 80, "Receipt Not Found"),
         };
-        let body = json!({"error": {"code": code, "title": title, "message": self.to_string()}});
+        let body = json!({"error": {"code": code, "title": title, "message": shorten(&self.to_string())}});
         answer::json(StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY), body.to_string().into())
     }
 }

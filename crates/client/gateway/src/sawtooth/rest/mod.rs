@@ -18,12 +18,17 @@ use synod_types::Encode as _;
 
 use self::error::Error;
 use super::Sawtooth;
+use super::ledger::LedgerError;
 use crate::answer::{self, Answer, with_txid};
+use crate::listener::Overloaded;
 use crate::request::Request;
 use crate::users::Refused;
 
 /// The most IDs in a request to Sawtooth's REST API, and the most items of a page: Sawtooth's own limit for pages.
 const LISTED_MAX: usize = 1_000;
+
+/// The largest list of IDs in a body for Sawtooth's REST API, in bytes: twice what the most IDs take.
+const ID_LIST_BYTES_MAX: usize = 256 << 10;
 
 /// How long a request for statuses of Sawtooth batches waits at most: Sawtooth's own default.
 const WAIT_MAX: Duration = Duration::from_secs(285);
@@ -132,6 +137,8 @@ impl Call<'_> {
                 if bytes > RECEIPTS_BYTES_MAX {
                     return Err(Error::ReceiptsTooLarge);
                 }
+                let room = self.request.lease.grow(bytes).await;
+                room.map_err(|Overloaded| LedgerError::Unavailable(Refused::Overloaded.to_string()))?;
                 tokio::task::yield_now().await;
             }
         }
@@ -167,6 +174,9 @@ impl Call<'_> {
     fn ids(&self) -> Result<Vec<Id>, Error> {
         let ids: Vec<Option<Id>> = if self.request.head.method == Method::POST {
             self.has_content_type("application/json").then_some(()).ok_or(Error::NotJson)?;
+            if self.request.body.len() > ID_LIST_BYTES_MAX {
+                return Err(Error::IdListNotValid);
+            }
             let texts: Option<Vec<&str>> = serde_json::from_slice(&self.request.body).ok();
             let texts = texts.filter(|texts| (1..=LISTED_MAX).contains(&texts.len())).ok_or(Error::IdListNotValid)?;
             texts.into_iter().map(Id::parse).collect()
