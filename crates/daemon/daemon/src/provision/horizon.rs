@@ -9,14 +9,14 @@ use synod_governance::entries::Horizon;
 use synod_host::{Gap, LedgerFiles, NodeConfig, dial};
 use synod_tee::Platform;
 use synod_types::boundary::LogRecord;
-use synod_types::{Digest, LogIndex, Threshold};
+use synod_types::{Digest, LogIndex, NodeId, Threshold};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{SlotKey, reported_peers};
 use crate::failure::{Failure, Hint};
 use crate::node_dir::NodeDir;
-use crate::{log, stall};
+use crate::{ledger_files, log, stall};
 
 /// Asks the peers of one node.
 #[derive(Clone)]
@@ -37,7 +37,7 @@ impl HorizonRequests {
     /// If the node's settings or keys are unreadable.
     pub async fn horizon(&self) -> Result<Option<Horizon>, Failure> {
         let (config, nodes) = self.read_settings()?;
-        let others = config.other_peers(self.dir.slot());
+        let others = config.other_peers(self.slot_in_genesis(&config));
         let peers = reported_peers::without_reported(&self.dir, &others)?;
         let mut requests = JoinSet::new();
         for address in peers.values() {
@@ -102,6 +102,17 @@ impl HorizonRequests {
         Ok(())
     }
 
+    /// The slot under which the genesis block lists this node's key. A liar may have put the slot of an honest witness into `slot.crt`.
+    ///
+    /// `None` also if a file is unreadable. That is safe, because the node then leaves out no witness.
+    fn slot_in_genesis(&self, config: &NodeConfig) -> Option<NodeId> {
+        let genesis = stall::watched(|| ledger_files::first_record(&config.directory)).ok()?;
+        let ledger = StoredLedger::of(move || std::iter::once(Ok(genesis.clone())));
+        let slots = SlotKey::read_all(&self.dir, &self.platform).ok()?;
+        let nodes = SlotKey::lock_all(&slots, config.network, &self.platform, &ledger).ok()?;
+        nodes.iter().find_map(|node| node.slot_in_ledger())
+    }
+
     /// Operators may correct the settings, and members may accept the next key. Also returns the node with each of its keys.
     fn read_settings(&self) -> Result<(NodeConfig, Vec<Arc<LockedNode>>), Failure> {
         let config = self.dir.config().hint("correct node.toml")?;
@@ -138,3 +149,31 @@ pub(super) const NO_OUTLINE: &str = "list the running nodes under [peers], and n
 
 /// How long a node waits for the horizons of its peers. One that hangs may delay the start by this much.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+
+#[cfg(test)]
+mod tests {
+    use synod_crypto::ServiceKey;
+    use synod_crypto::x509::{Validity, node_certificate};
+
+    use super::*;
+    use crate::clock::now;
+    use crate::platform;
+    use crate::testing::made_for_test;
+
+    #[test]
+    fn a_wrong_certificate_removes_no_witness() {
+        let net = made_for_test(2);
+        let dir = NodeDir::new(net.path().join("node-2"));
+        let platform = Arc::new(platform::of_node(&dir).unwrap());
+        let requests = HorizonRequests::new(&dir, &platform);
+        let founder = SlotKey::read_all(&dir, &platform).unwrap().remove(0).key;
+        for (key, expected) in [(founder, Some(NodeId(2))), (platform.generate_node_key(), None)] {
+            let names = ["localhost".into()];
+            let validity = Validity::endless(now());
+            let wrong = node_certificate(&ServiceKey::generate(), NodeId(1), key.verifying_key(), &names, validity);
+            dir.write_slot(&key, &wrong.unwrap(), &platform).unwrap();
+            assert_eq!(dir.slot(), Some(NodeId(1)));
+            assert_eq!(requests.slot_in_genesis(&dir.config().unwrap()), expected);
+        }
+    }
+}
