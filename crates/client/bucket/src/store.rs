@@ -16,7 +16,7 @@ use synod_daemon::bucket::{BucketUrl, Deadline, Provider, Variables};
 
 use crate::diagnosis::Fault;
 use crate::refusal::Refusal;
-use crate::transport::{Connector, is_true};
+use crate::transport::{Connector, NeedsListing, is_true};
 
 /// The objects below one prefix of a bucket.
 pub(crate) struct Store {
@@ -142,7 +142,9 @@ impl Store {
     async fn is_missing(&self, name: &str, deadline: &Deadline) -> Result<bool, Fault> {
         let Some(amazon) = &self.amazon else { return Ok(false) };
         let path = self.path(name);
-        let page = within(deadline, amazon.list_paginated(Some(path.as_ref()), PaginatedListOptions::default())).await?;
+        let mut options = PaginatedListOptions::default();
+        options.extensions.insert(NeedsListing);
+        let page = within(deadline, amazon.list_paginated(Some(path.as_ref()), options)).await?;
         Ok(page.page_token.is_none() && page.result.objects.iter().all(|object| object.location != path))
     }
 
@@ -203,19 +205,16 @@ fn amazon_builder(variables: &Variables) -> AmazonS3Builder {
     builder.with_checksum_algorithm(Checksum::SHA256)
 }
 
-/// Adds the variables of Azure's command line, which `object_store` does not know.
+/// Accepts the name that Azure's command line has for the account. Its `AZURE_STORAGE_KEY` stays ignored: a key would displace all other
+/// credentials, and may be that of another account.
 fn azure_builder(variables: &Variables) -> MicrosoftAzureBuilder {
-    let mut builder = MicrosoftAzureBuilder::from_env();
-    for (name, key) in
-        [("AZURE_STORAGE_ACCOUNT", AzureConfigKey::AccountName), ("AZURE_STORAGE_KEY", AzureConfigKey::AccessKey)]
-    {
-        if let Some(value) = variables.expose_secret(name)
-            && builder.get_config_value(&key).is_none()
-        {
-            builder = builder.with_config(key, value);
+    let builder = MicrosoftAzureBuilder::from_env();
+    match variables.expose_secret("AZURE_STORAGE_ACCOUNT") {
+        Some(account) if builder.get_config_value(&AzureConfigKey::AccountName).is_none() => {
+            builder.with_account(account)
         }
+        _ => builder,
     }
-    builder
 }
 
 /// Fails if only the machine's identity is left, and the user wants another one. `object_store` ignores the variables that say so.

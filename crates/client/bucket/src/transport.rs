@@ -31,6 +31,10 @@ impl HttpConnector for Connector {
     }
 }
 
+/// Marks a request whose response must be a listing of S3. `object_store` takes any other XML for an empty one.
+#[derive(Clone)]
+pub(crate) struct NeedsListing;
+
 /// Why a request has no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unanswered {
@@ -57,6 +61,7 @@ impl HttpService for Transport {
         }
         let is_object = request.headers().contains_key(RANGE);
         let is_batch = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "comp=batch"));
+        let needs_listing = request.extensions().get::<NeedsListing>().is_some();
         let (head, body) = request.into_parts();
         let request = Request::from_parts(head, Full::new(body.collect().await?.to_bytes()));
         let response = self.send(&server, request).await.map_err(|cause| {
@@ -76,6 +81,13 @@ impl HttpService for Transport {
                 Some(refusal) => Err(refused(refusal)),
                 None => Ok(Response::from_parts(head, text.into())),
             };
+        }
+        if needs_listing {
+            let text = limited(body, DOCUMENT_BYTES_MAX, server.clone()).bytes().await?;
+            if !String::from_utf8_lossy(&text).contains("<ListBucketResult") {
+                return Err(refused(Refusal::new(server, &head, &text)));
+            }
+            return Ok(Response::from_parts(head, text.into()));
         }
         // The store reads an object in parts, and stops at the end of its range. `object_store` collects all other bodies.
         let bytes_max = if is_object { usize::MAX } else { DOCUMENT_BYTES_MAX };

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fmt, fs};
@@ -17,6 +18,10 @@ use super::process::Process;
 use super::protocol::Frame;
 use super::url::{BucketUrl, is_name};
 use super::{ARGUMENT, Deadline, Options, VARIABLES_FILE, Variables, variables_file};
+
+/// Whether this process uses a bucket that a user has named, such as a backup's. Its environment then describes that one, and not the
+/// archive of a node. Like the environment, this belongs to the whole process.
+pub(super) static HAS_OWN_BUCKET: AtomicBool = AtomicBool::new(false);
 
 pub(super) struct Bucket {
     url: BucketUrl,
@@ -72,7 +77,7 @@ impl Bucket {
 
     /// The child for a new call. An outdated child ends with its last call.
     fn process(&self) -> io::Result<Arc<Process>> {
-        let inputs = self.inputs()?;
+        let inputs = self.inputs(HAS_OWN_BUCKET.load(Ordering::SeqCst))?;
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((known, process)) = &*current
             && *known == inputs
@@ -87,11 +92,11 @@ impl Bucket {
         Ok(process)
     }
 
-    fn inputs(&self) -> io::Result<Inputs> {
+    fn inputs(&self, has_own_bucket: bool) -> io::Result<Inputs> {
         let mut variables = self.environment.clone();
         if let Some(node) = &self.node {
             let of_node = variables_file::read(node).map_err(io::Error::other)?;
-            if node.join(VARIABLES_FILE).exists() {
+            if has_own_bucket && node.join(VARIABLES_FILE).exists() {
                 variables.replace(of_node);
             } else {
                 variables.extend(of_node);
@@ -252,6 +257,20 @@ mod tests {
 
         let folder = tempfile::tempdir().unwrap();
         answering(folder.path(), &encoded(&[entry("ab"), Frame::Done])).list("a").unwrap_err();
+    }
+
+    #[test]
+    fn a_file_adds_to_the_environment_of_a_node() {
+        let node = tempfile::tempdir().unwrap();
+        fs::write(node.path().join(VARIABLES_FILE), "AWS_REGION=file").unwrap();
+        let environment = ["AWS_ACCESS_KEY_ID", "AWS_REGION"].map(|name| (name.to_owned(), "process".to_owned()));
+        let options = Options { node: Some(node.path().into()), environment: Some(environment.into()), program: None };
+        let bucket = Bucket::new(BucketUrl::parse("s3://bank").unwrap(), options);
+        for (has_own_bucket, key) in [(false, Some("process")), (true, None)] {
+            let variables = bucket.inputs(has_own_bucket).unwrap().variables;
+            assert_eq!(variables.expose_secret("AWS_ACCESS_KEY_ID"), key);
+            assert_eq!(variables.expose_secret("AWS_REGION"), Some("file"));
+        }
     }
 
     #[test]

@@ -28,10 +28,12 @@ mod variables_file;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use synod_host::Objects;
 
 pub use self::deadline::Deadline;
+pub(crate) use self::retries::Retrying;
 pub use self::url::{BucketUrl, Provider};
 pub use self::variables::Variables;
 pub(crate) use self::variables_file::variables_for_vm;
@@ -41,21 +43,23 @@ pub use synod_enclave::Confinement;
 
 /// The objects below `url`, such as `s3://bucket/prefix`, for a command. The credentials come from the variables of this process.
 ///
-/// This sends no request, so it succeeds while the storage is down. A call that fails temporarily is repeated for about two minutes.
+/// This sends no request, so it succeeds while the storage is down. From now on, an archive with a [`VARIABLES_FILE`] gets only those
+/// variables of this process that describe the machine.
 ///
 /// # Errors
 /// If the URL does not name a bucket, or contains credentials.
 pub fn connect(url: &str) -> Result<Arc<dyn Objects>, Failure> {
-    connect_with(url, Options::default()).map(with_retries)
+    client::HAS_OWN_BUCKET.store(true, Ordering::SeqCst);
+    connect_with(url, Options::default())
 }
 
 /// Lets the calls of a command wait for a bucket that fails temporarily.
 pub(crate) fn with_retries(objects: Arc<dyn Objects>) -> Arc<dyn Objects> {
-    Arc::new(retries::Retrying::new(objects))
+    Arc::new(Retrying::new(objects))
 }
 
-/// Like [`connect`], for the node in the directory `node`, whose calls fail quickly. Its [`VARIABLES_FILE`] and its [`ROOTS_FILE`] take
-/// the place of the variables of this process. The next call follows any change of these files.
+/// Like [`connect`], for the node in the directory `node`. Its [`VARIABLES_FILE`] and its [`ROOTS_FILE`] override the variables of this
+/// process. The next call follows any change of these files.
 ///
 /// # Errors
 /// As [`connect`].

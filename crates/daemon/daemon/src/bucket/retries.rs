@@ -14,7 +14,7 @@ use synod_host::Objects;
 
 /// Objects whose calls are repeated after a temporary failure, with pauses that double.
 #[derive(Debug)]
-pub(super) struct Retrying {
+pub(crate) struct Retrying {
     objects: Arc<dyn Objects>,
     first_pause: Duration,
     condition: Mutex<Condition>,
@@ -31,8 +31,13 @@ enum Condition {
 }
 
 impl Retrying {
-    pub(super) fn new(objects: Arc<dyn Objects>) -> Self {
+    pub(crate) fn new(objects: Arc<dyn Objects>) -> Self {
         Self { objects, first_pause: FIRST_PAUSE, condition: Mutex::new(Condition::Unknown) }
+    }
+
+    /// Repeats all of `change`, whose own calls are not repeated.
+    pub(crate) fn change(&self, change: impl Fn(&dyn Objects) -> io::Result<()>) -> io::Result<()> {
+        self.repeat(|| change(&*self.objects))
     }
 
     fn repeat<T>(&self, call: impl Fn() -> io::Result<T>) -> io::Result<T> {
@@ -106,7 +111,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// How often a command repeats a call to a bucket. The pauses add up to 128 seconds.
 const COMMAND_RETRIES_MAX: u32 = 9;
 
-/// The time after which a command no longer repeats a call to a bucket. A backup's lease must outlast it, and lasts ten minutes.
+/// The time after which a command no longer repeats a call to a bucket. It bounds the wait if each attempt is slow.
 const COMMAND_RETRY_TIME_MAX: Duration = Duration::from_secs(150);
 
 #[cfg(test)]

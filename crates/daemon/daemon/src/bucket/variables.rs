@@ -53,8 +53,8 @@ impl Variables {
 
     /// Replaces the variables with those of a node's `file`, and keeps only what describes the machine.
     ///
-    /// The process may be a backup, whose own variables are for another bucket. In a mixture, its session token would reach the archive's
-    /// server, or its endpoint would get the requests for the archive.
+    /// This is for a command such as a backup, whose own variables are for another bucket. In a mixture, its session token would reach the
+    /// archive's server, or its endpoint would get the requests for the archive.
     pub(super) fn replace(&mut self, file: Vec<(String, String)>) {
         let has_credentials = file.iter().any(|(name, value)| is_credential(name) && !value.is_empty());
         let uses_pod_identity = !has_credentials && !self.token_files().is_empty();
@@ -172,10 +172,12 @@ const MACHINE: [&str; 12] = [
     "IDENTITY_HEADER",
 ];
 
-/// What Kubernetes sets beside one of the [`TOKEN_FILES`], in each container of a pod with a cloud identity.
-const POD_IDENTITY: [&str; 5] = [
+/// What belongs to one of the [`TOKEN_FILES`] in a pod with a cloud identity: whose token it is, and which server may see it.
+const POD_IDENTITY: [&str; 7] = [
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_ENDPOINT_URL_STS",
     "AWS_ROLE_ARN",
+    "AWS_ROLE_SESSION_NAME",
     "AZURE_AUTHORITY_HOST",
     "AZURE_CLIENT_ID",
     "AZURE_TENANT_ID",
@@ -229,7 +231,14 @@ mod tests {
         let pod = [("AZURE_CLIENT_ID", "pod"), ("AZURE_FEDERATED_TOKEN_FILE", "/token")];
         let principal = [("AZURE_CLIENT_ID", "backup"), ("AZURE_CLIENT_SECRET", "hunter2")];
         let account = [("AZURE_STORAGE_ACCOUNT_NAME", "north")];
-        let rows: [(Provider, List<'_>, List<'_>, List<'_>); 4] = [
+        let role = [
+            ("AWS_ENDPOINT_URL_STS", "private"),
+            ("AWS_ROLE_ARN", "pod"),
+            ("AWS_ROLE_SESSION_NAME", "north"),
+            ("AWS_WEB_IDENTITY_TOKEN_FILE", "/token"),
+        ];
+        let rows: [(Provider, List<'_>, List<'_>, List<'_>); 5] = [
+            (Provider::S3, &role, &[("AWS_ENDPOINT", "archive")], &role),
             (Provider::S3, &backup, &[("AWS_SECRET_ACCESS_KEY", "node")], &[]),
             (Provider::Azure, &pod, &account, &pod),
             (Provider::Azure, &pod, &[("AZURE_STORAGE_SAS_TOKEN", "node")], &[]),

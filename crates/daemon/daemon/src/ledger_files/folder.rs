@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_host::{ArchivePlace, Objects, PAYLOADS_FOLDER};
 
-use crate::bucket;
+use crate::bucket::{self, Retrying};
 use crate::failure::Failure;
 
 /// The size of each file, by its name. A name has `/` between folders.
@@ -23,6 +23,8 @@ pub struct Folder {
     /// The path, or the URL.
     place: PathBuf,
     bucket: Option<Arc<dyn Objects>>,
+    /// The same bucket, if its calls are repeated.
+    retrying: Option<Arc<Retrying>>,
 }
 
 /// The text of `place`, if it is a URL and not a path.
@@ -40,19 +42,39 @@ impl Folder {
     /// If it is a URL that names no bucket.
     pub fn open(place: &Path) -> Result<Self, Failure> {
         match url_of(place) {
-            Some(url) => Ok(Self::in_bucket(url, bucket::connect(url)?)),
+            Some(url) => Ok(Self::with_retries(url, bucket::connect(url)?)),
             None => Ok(Self::directory(place)),
         }
     }
 
     /// The directory at `path`.
     pub fn directory(path: &Path) -> Self {
-        Self { place: path.into(), bucket: None }
+        Self { place: path.into(), bucket: None, retrying: None }
     }
 
     /// These `objects`. Messages call them by the `url`.
     pub fn in_bucket(url: &str, objects: Arc<dyn Objects>) -> Self {
-        Self { place: url.into(), bucket: Some(objects) }
+        Self { place: url.into(), bucket: Some(objects), retrying: None }
+    }
+
+    /// Like [`Self::in_bucket`]. A call that fails temporarily is repeated for about two minutes.
+    pub fn with_retries(url: &str, objects: Arc<dyn Objects>) -> Self {
+        let retrying = Arc::new(Retrying::new(objects));
+        Self { retrying: Some(Arc::clone(&retrying)), ..Self::in_bucket(url, retrying) }
+    }
+
+    /// Makes one `change` in a bucket. Each retry calls `change` again, so that it can first check that it may still write.
+    ///
+    /// # Errors
+    /// The last one of `change`.
+    ///
+    /// # Panics
+    /// If this is a directory.
+    pub fn change(&self, change: impl Fn(&dyn Objects) -> io::Result<()>) -> io::Result<()> {
+        match &self.retrying {
+            Some(retrying) => retrying.change(change),
+            None => change(self.bucket().expect("the caller has a bucket")),
+        }
     }
 
     /// Its path, or its URL.

@@ -38,6 +38,8 @@ fn a_listing_tells_a_missing_object_from_a_denial() {
         (listing(&["one/owner.old"]), ErrorKind::NotFound),
         (listing(&["one/owner"]), ErrorKind::PermissionDenied),
         (denial(), ErrorKind::PermissionDenied),
+        (refusal(200, "NoSuchKey"), ErrorKind::Other),
+        (response(200, "<html><body>Please log in</body></html>"), ErrorKind::Other),
     ] {
         let server = Server::start(vec![denial(), answer]);
         assert_eq!(server.connect("s3://bank/one", &[]).get("owner", 0..9).unwrap_err().kind(), kind);
@@ -89,7 +91,22 @@ fn azure_reports_a_deletion_inside_a_batch() {
 }
 
 #[test]
+fn a_key_for_azures_command_line_displaces_no_token() {
+    let server = Server::start(vec![refusal(404, "BlobNotFound")]);
+    let changes = [
+        ("AZURE_STORAGE_ACCOUNT_KEY", ""),
+        ("AZURE_STORAGE_KEY", "b3RoZXI="),
+        ("AZURE_STORAGE_SAS_TOKEN", "sig=made-up"),
+    ];
+    server.connect("az://bank/one", &changes).get("a", 0..9).unwrap_err();
+    let request = &server.requests()[0];
+    assert!(request.contains("sig=made-up") && !request.contains("SharedKey"), "{request}");
+}
+
+#[test]
 fn the_variables_of_a_backup_stay_out_of_the_archive() {
+    // A backup first opens its own bucket, which sends no request.
+    bucket::connect("s3://bank").unwrap();
     let archive = Server::start(vec![response(204, "")]);
     let copies = Server::start(Vec::new());
     let node = tempfile::tempdir().unwrap();
@@ -145,9 +162,9 @@ impl Server {
             ("AWS_METADATA_ENDPOINT", endpoint),
             ("AZURE_STORAGE_ENDPOINT", endpoint),
             ("AZURE_ALLOW_HTTP", "true"),
-            // The names of Azure's command line.
+            // The name of Azure's command line.
             ("AZURE_STORAGE_ACCOUNT", "north"),
-            ("AZURE_STORAGE_KEY", "bWFkZS11cA=="),
+            ("AZURE_STORAGE_ACCOUNT_KEY", "bWFkZS11cA=="),
             ("IDENTITY_ENDPOINT", endpoint),
         ];
         variables.iter().chain(changes).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()

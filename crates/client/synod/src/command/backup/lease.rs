@@ -52,15 +52,30 @@ impl Lease {
         }
     }
 
-    /// The bucket, for one change. Renews the lease if that is due.
-    pub fn bucket(&self) -> io::Result<&dyn Objects> {
-        let (earlier, written) = self.renewed.borrow().clone();
-        // The monotonic clock stops while a machine sleeps, and the other one may be set back.
-        let age = written.elapsed().max(Duration::from_secs(now().saturating_sub(earlier.time)));
-        if age >= RENEWAL_INTERVAL {
+    /// Makes one `change` in the bucket. Each attempt begins with a recent lease.
+    pub fn change(&self, change: impl Fn(&dyn Objects) -> io::Result<()>) -> io::Result<()> {
+        self.folder.change(|bucket| {
+            self.renew_if_due()?;
+            change(bucket)
+        })
+    }
+
+    /// A renewal may itself wait for the bucket for minutes, so this checks the age again afterwards.
+    fn renew_if_due(&self) -> io::Result<()> {
+        let mut renewals = 0;
+        loop {
+            let (earlier, written) = self.renewed.borrow().clone();
+            // The monotonic clock stops while a machine sleeps, and the other one may be set back.
+            let age = written.elapsed().max(Duration::from_secs(now().saturating_sub(earlier.time)));
+            if age < RENEWAL_INTERVAL {
+                return Ok(());
+            }
+            if renewals == RENEWALS_MAX {
+                return Err(io::Error::other("the bucket answers too slowly to keep other backups out"));
+            }
             self.renew(&earlier)?;
+            renewals += 1;
         }
-        Ok(self.objects())
     }
 
     fn renew(&self, earlier: &Holder) -> io::Result<()> {
@@ -158,11 +173,14 @@ const FOLDER: &str = "leases";
 
 const CONTENT: Bytes = Bytes::from_static(b"synod backup writes to this prefix\n");
 
-/// How long an object counts. It covers the time until the next renewal, one slow or repeated write, and clocks that differ by some minutes.
+/// How long an object counts. It covers the time until the next renewal, one slow write, and clocks that differ by some minutes.
 const LIFETIME: Duration = Duration::from_mins(10);
 
 /// The age at which a backup renews its lease before a change. Each renewal takes three requests.
 const RENEWAL_INTERVAL: Duration = Duration::from_mins(1);
+
+/// How often in a row a backup renews its lease. One outage of the bucket can delay two renewals.
+const RENEWALS_MAX: usize = 3;
 
 #[cfg(test)]
 mod tests {
@@ -198,7 +216,21 @@ mod tests {
 
         bucket.delete(&own().name()).unwrap();
         lease.renewed.borrow_mut().0.time -= LIFETIME.as_secs();
-        assert!(lease.bucket().unwrap_err().to_string().contains("another backup"));
+        assert!(lease.change(|_| Ok(())).unwrap_err().to_string().contains("another backup"));
         assert!(bucket.names().is_empty());
+    }
+
+    #[test]
+    fn a_retry_needs_the_lease_too() {
+        let (bucket, _) = MemoryBucket::create();
+        let lease = Lease::take(&Folder::with_retries("s3://memory/copy", bucket)).unwrap();
+        // The first attempt fails so slowly that another backup takes over.
+        let result = lease.change(|bucket| {
+            assert_eq!(bucket.list(FOLDER)?.len(), 1, "an attempt has begun without the lease");
+            bucket.delete(&lease.renewed.borrow().0.name())?;
+            lease.renewed.borrow_mut().0.time -= LIFETIME.as_secs();
+            Err(io::ErrorKind::TimedOut.into())
+        });
+        assert!(result.unwrap_err().to_string().contains("another backup"));
     }
 }

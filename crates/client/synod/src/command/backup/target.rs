@@ -111,7 +111,7 @@ impl Target {
     fn put(&self, lease: &Lease, name: &str, bytes: &Bytes) -> io::Result<()> {
         let mut attempts = 1;
         loop {
-            lease.bucket()?.put(name, bytes.clone())?;
+            lease.change(|bucket| bucket.put(name, bytes.clone()))?;
             let error = match self.folder.read(name, 0..bytes.len() as u64) {
                 Ok(stored) if stored == *bytes => return Ok(()),
                 Ok(_) => io::Error::other(format!("the bucket returns other bytes for {name} than it has received")),
@@ -120,7 +120,7 @@ impl Target {
             if attempts == PUT_ATTEMPTS_MAX {
                 // The next backup would take a new object for a good one. A replaced one may still have the earlier content.
                 if !self.listing().contains_key(name) {
-                    let _ = lease.bucket().and_then(|bucket| bucket.delete(name));
+                    let _ = lease.change(|bucket| bucket.delete(name));
                 }
                 return Err(error);
             }
@@ -131,7 +131,7 @@ impl Target {
     /// Removes a file.
     pub fn remove(&self, name: &str) -> io::Result<()> {
         match &self.lock {
-            Lock::Bucket(lease) => lease.bucket()?.delete(name)?,
+            Lock::Bucket(lease) => lease.change(|bucket| bucket.delete(name))?,
             Lock::Directory { .. } => {
                 let path = self.place().join(name);
                 fs::remove_file(&path)?;
