@@ -10,7 +10,7 @@ use synod_types::Time;
 
 /// Parses a duration such as `90s`, `1h30m` or `7days`. A month and a year have their average lengths.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let expected = "use numbers with units, the largest first, such as 90s, 1h30m or 7days";
+    let expected = "use numbers with units, the largest first, such as 90s, 1h30m, 7days or 120months";
     let span: Span = text.parse().map_err(|_| expected)?;
     let calendar = YEAR * i32::from(span.get_years()) + MONTH * span.get_months();
     let rest = span.years(0).months(0).to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| expected)?;
@@ -57,6 +57,7 @@ mod tests {
             ("1w", 604_800),
             ("3650days", 315_360_000),
             ("1month", 2_630_016),
+            ("120months", 315_601_920),
             ("10years 1day", 315_662_400),
         ] {
             assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
@@ -64,6 +65,7 @@ mod tests {
         for text in ["", "7", "d", "1M", "-1s", "1year ago", "99999999999999999999s", "9999999999999999999d"] {
             assert!(duration(text).is_err(), "{text}");
         }
+        assert!(duration("120M").unwrap_err().contains("120months"));
     }
 
     #[test]
