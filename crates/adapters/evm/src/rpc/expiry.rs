@@ -3,6 +3,7 @@
 //! On a quiet chain, the latest block may be hours old. Wallets name it even to preview a transaction, so the call may write, and its frames
 //! cannot be tried one by one. Instead, the whole call first runs at the current time. In the block's own time, a frame may then read the
 //! clock only if it and all frames around it have succeeded in that first run, with the same caller, callee and input.
+//! A contract may store what it has concluded from the time. So once the clock has been read, only such frames may begin.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,8 @@ pub(super) fn is_ruled_out(simulation: &mut Simulation<'_>, is_batch: bool) -> R
     if !simulation.has_read_clock.get() {
         return Ok(true);
     }
-    let mut guard = Guard { reader, successes: recorder.successes, running: Vec::new(), has_stopped: false };
+    let successes = recorder.successes;
+    let mut guard = Guard { reader, successes, running: Vec::new(), has_read_clock: false, has_stopped: false };
     simulation.view(Some(&mut (&mut keep_sender, &mut guard)))?;
     Ok(!guard.has_stopped)
 }
@@ -59,12 +61,13 @@ impl<C: ContextTr> Inspector<C> for Recorder<'_> {
     }
 }
 
-/// Stops the run in the block's time before a frame reads the clock that must not.
+/// Stops the run in the block's time before a frame that has not succeeded today can depend on that time.
 struct Guard<'a> {
     reader: &'a Reader<'a>,
     successes: BTreeMap<B256, bool>,
     /// For each running frame, whether it may read the clock.
     running: Vec<bool>,
+    has_read_clock: bool,
     has_stopped: bool,
 }
 
@@ -76,7 +79,10 @@ impl Guard<'_> {
 
 impl<C: ContextTr> Inspector<C> for Guard<'_> {
     fn step(&mut self, interpreter: &mut Interpreter, _: &mut C) {
-        self.has_stopped |= interpreter.bytecode.opcode() == TIMESTAMP && !self.may_read_clock();
+        if interpreter.bytecode.opcode() == TIMESTAMP {
+            self.has_read_clock = true;
+            self.has_stopped |= !self.may_read_clock();
+        }
         if self.has_stopped {
             interpreter.halt(InstructionResult::Revert);
         }
@@ -85,6 +91,7 @@ impl<C: ContextTr> Inspector<C> for Guard<'_> {
     fn call(&mut self, context: &mut C, inputs: &mut CallInputs) -> Option<CallOutcome> {
         let today = digest(self.reader, context, inputs).and_then(|digest| self.successes.get(&digest));
         self.running.push(today == Some(&true) && self.may_read_clock());
+        self.has_stopped |= self.has_read_clock && !self.may_read_clock();
         None
     }
 

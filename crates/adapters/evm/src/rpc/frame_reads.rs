@@ -3,7 +3,7 @@
 //! Transparent proxies compare each caller with their admin. A proxy that *forwards* the call to its implementation has admitted that
 //! caller, so only what follows the last forwarding counts.
 
-use alloy_primitives::{Address, Selector};
+use alloy_primitives::{Address, B256, Selector};
 use revm::bytecode::opcode::{BALANCE, CALLER, NUMBER, ORIGIN, SELFBALANCE, SLOAD, TIMESTAMP};
 use revm::context::ContextTr;
 use revm::interpreter::interpreter_types::Jumps as _;
@@ -18,11 +18,11 @@ const VERIFIERS: [Address; 6] =
     [REGISTRY, u64_to_address(1), u64_to_address(5), u64_to_address(8), u64_to_address(0x0f), u64_to_address(0x100)];
 
 /// What a frame and its inner frames have looked at.
-#[derive(Clone, Copy)]
 pub(super) struct FrameReads {
     contract: Address,
     shape: Shape,
-    forward_count: usize,
+    /// The hash of the code behind each forwarding.
+    implementations: Vec<B256>,
     /// Whether the contract itself has read its caller. For other contracts, the caller is this one, and not the reader.
     has_read_caller: bool,
     /// Whether any contract has read `tx.origin`, or has asked one of the [`VERIFIERS`].
@@ -40,7 +40,7 @@ impl FrameReads {
         Self {
             contract: inputs.target_address,
             shape: shape(context, inputs),
-            forward_count: 0,
+            implementations: Vec::new(),
             has_read_caller: false,
             has_identified_otherwise: false,
             has_read_state: false,
@@ -62,7 +62,9 @@ impl FrameReads {
         self.has_identified_otherwise |= VERIFIERS.contains(&inputs.bytecode_address);
         let is_delegated = inputs.scheme == CallScheme::DelegateCall && inputs.target_address == self.contract;
         if is_delegated && shape(context, inputs) == self.shape {
-            *self = Self { forward_count: self.forward_count + 1, ..Self::new(context, inputs) };
+            let mut implementations = std::mem::take(&mut self.implementations);
+            implementations.push(inputs.known_bytecode.0);
+            *self = Self { implementations, ..Self::new(context, inputs) };
         }
     }
 
@@ -79,13 +81,17 @@ impl FrameReads {
 
     /// Whether this run on an old state may be using a right for whose lack the same frame has failed `today`.
     ///
-    /// Code that has failed without reading any state has withdrawn the function from all callers. So has a proxy that no longer forwards it.
+    /// Code that has failed without reading any state has withdrawn the function from all callers. So has a proxy that no longer forwards it
+    /// to the same code: the new code may check its reader, and the caller can make it fail before that check.
     pub(super) fn may_use_lost_right(&self, today: &Self) -> bool {
-        let is_in_admitting_proxy = self.forward_count == 0 && today.forward_count > 0;
+        let is_in_admitting_proxy = self.implementations.is_empty() && !today.implementations.is_empty();
         if is_in_admitting_proxy {
             return false;
         }
-        let is_withdrawn = self.forward_count > today.forward_count || self.has_read_state && !today.has_read_state;
+        // A frame ends at its first difference, so all earlier forwardings are equal.
+        let last = self.implementations.len().checked_sub(1);
+        let is_upgraded = last.is_some_and(|last| self.implementations.get(last) != today.implementations.get(last));
+        let is_withdrawn = is_upgraded || self.has_read_state && !today.has_read_state;
         is_withdrawn || self.has_identified()
     }
 }

@@ -173,6 +173,28 @@ fn an_expired_right_does_not_return_in_a_quiet_block() {
 }
 
 #[test]
+fn an_expired_right_does_not_return_through_a_write() {
+    let mut world = new_world();
+    let cell = world.cell(&[HAS_CALLER, IS_SET]);
+    world.transact(ADMIN, cell, value(0));
+    let in_time = is_before(world.now() + 50);
+    // It stores `POSITION` in the cell while it is in time, and zero afterwards.
+    let refresher = world.install(&format!("{in_time}7f{POSITION:064x}025f525f5f60205f5f73{cell:x}5af1"));
+    let head = world.result(&org(RIVAL), "eth_getBlockByNumber", json!(["latest", false]));
+    let batch = tolerant_batch([refresher, cell]);
+    let ask = |world: &mut World| {
+        let blocks = [head["number"].clone(), json!({"blockHash": head["hash"]})];
+        blocks.map(|block| world.call_at(&org(RIVAL), MULTICALL3, batch.clone(), &block))
+    };
+    world.wait(40);
+    assert_eq!(ask(&mut world), [Ok(POSITION), Ok(POSITION)]);
+    world.wait(60);
+    let [by_number, by_hash] = ask(&mut world);
+    assert_eq!(by_number, Ok(0), "a wallet's preview gets today's result");
+    assert_contains(&by_hash.unwrap_err(), "may have lost a right");
+}
+
+#[test]
 fn ended_data_answers_unless_the_view_knows_its_reader() {
     let rows: [(&[&str], bool); 5] = [
         (&[IS_SET], true),
@@ -218,8 +240,10 @@ fn an_outer_contract_may_have_named_the_reader() {
 #[test]
 fn an_upgrade_that_withdraws_a_view_closes_its_past() {
     let mut world = new_world();
-    let [first, unchanged, guarded] =
-        [[IS_SET, IS_SET], [IS_SET, "30"], [HAS_CALLER, IS_SET]].map(|conditions| world.cell(&conditions));
+    let [first, unchanged] = [[IS_SET, IS_SET]; 2].map(|conditions| world.cell(&conditions));
+    // The second fails before it reaches its guard.
+    let [guarded, guarded_late] =
+        [[HAS_CALLER, IS_SET], [IS_SET, HAS_CALLER]].map(|conditions| world.cell(&conditions));
     let removed = world.install("5f5ffd");
     let proxy = world.install(PROXY);
     world.upgrade(proxy, first);
@@ -227,7 +251,9 @@ fn an_upgrade_that_withdraws_a_view_closes_its_past() {
     let date = world.record_date(|world| {
         world.transact(ADMIN, proxy, value(0));
     });
-    for (implementation, expected) in [(unchanged, Some(POSITION)), (guarded, None), (removed, None)] {
+    for (implementation, expected) in
+        [(unchanged, Some(POSITION)), (guarded, None), (guarded_late, None), (removed, None)]
+    {
         world.upgrade(proxy, implementation);
         assert_eq!(world.call_at(&org(RIVAL), proxy, Bytes::new(), &date).ok(), expected);
     }
