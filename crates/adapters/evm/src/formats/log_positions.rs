@@ -17,13 +17,14 @@ pub(crate) const LOG_INDEXES_PER_TRANSACTION: u64 = 1 << 18;
 /// The index of the log at `place` of the transaction with this `transaction_index`, in a block with `transaction_count` of them.
 pub(crate) fn in_share(place: u64, transaction_index: u32, transaction_count: u32) -> u64 {
     // Rounded, so that an index shows the number of hidden transactions only roughly.
-    let share = SHARED_INDEXES / u64::from(transaction_count).next_power_of_two();
+    let share_count = u64::from(transaction_count).next_power_of_two();
+    let share = SHARED_INDEXES / share_count;
     let index = u64::from(transaction_index) * share + place;
-    let is_last = transaction_index + 1 == transaction_count;
+    let is_last = u64::from(transaction_index) + 1 == share_count;
     if place < share || is_last {
         return index;
     }
-    // The last transaction may continue into the first wide range.
+    // The last share may continue into the first wide range.
     (u64::from(transaction_index) + 1) * LOG_INDEXES_PER_TRANSACTION + place
 }
 
@@ -41,7 +42,9 @@ mod tests {
             ((3, 19, 20), 19 * 2_048 + 3),
             ((63, 998, 1_000), 998 * 64 + 63),
             ((64, 998, 1_000), 999 * 262_144 + 64),
-            ((64, 999, 1_000), 1_000 * 64),
+            ((64, 999, 1_000), 1_000 * 262_144 + 64),
+            ((64, 999, 1_001), 1_000 * 262_144 + 64),
+            ((64, 1_023, 1_024), 65_536),
         ];
         for ((place, transaction_index, transaction_count), expected) in rows {
             assert_eq!(in_share(place, transaction_index, transaction_count), expected);
