@@ -109,6 +109,8 @@ impl PublicState<'_> {
         outer.permutations_left = marks.permutations_left;
         outer.checks_left = marks.checks_left;
         outer.waivable_gas_left = marks.waivable_gas_left;
+        outer.has_seen_time |= marks.has_seen_time;
+        outer.has_seen_number |= marks.has_seen_number;
         let outcome = outcome.map_err(|error| error.to_string())?;
 
         let (spent, mut gas) = (outcome.result.gas().total_gas_spent(), Gas::new(inputs.gas_limit));
