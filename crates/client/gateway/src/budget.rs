@@ -4,6 +4,7 @@
 //!
 //! - A body counts as it arrives, so the announcement of a length takes nothing.
 //! - Bodies share most of the budget. A third of that part is only for modest ones, so that they pass while large ones wait.
+//!   One client gets at most half of it, because a body keeps its room while it waits for the nodes.
 //! - Unfinished bodies could fill the shared part, and wait for each other for ever. So one body at a time may use the *reserve*, which
 //!   fits any size. Clients get it in turn.
 //! - While a body lacks room, the clients that hold some must keep a [pace](crate::pace).
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use synod_types::limits::REQUEST_BODY_BYTES_MAX;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::listener::Overloaded;
 use crate::lock;
@@ -38,6 +39,8 @@ struct Turn(Arc<Notify>);
 #[derive(Default)]
 struct Usage {
     shared_bytes: usize,
+    /// The same bytes by client. No entry is 0.
+    held_bytes: HashMap<Holder, usize>,
     /// When a body last found no room.
     wanted_at: Option<Instant>,
 }
@@ -95,7 +98,7 @@ impl Budget {
     }
 
     /// Sets what `room` has of the shared part, to fit a body of `size` bytes. Returns false if that is not free.
-    fn share(&self, room: &mut Room, size: usize) -> bool {
+    fn share(&self, holder: &Holder, room: &mut Room, size: usize) -> bool {
         let bytes = if size <= SMALL_BYTES_MAX { 0 } else { size };
         if bytes == room.shared_bytes {
             return true;
@@ -104,12 +107,18 @@ impl Budget {
         let bytes_max = if is_modest { self.shared_bytes_max } else { self.shared_bytes_max / 3 * 2 };
         let mut usage = lock(&self.usage);
         let total = usage.shared_bytes - room.shared_bytes + bytes;
+        let held = usage.held_bytes.get(holder).unwrap_or(&0) - room.shared_bytes + bytes;
         if bytes < room.shared_bytes {
             self.freed.notify_waiters();
-        } else if total > bytes_max {
+        } else if total > bytes_max || held > self.shared_bytes_max / 2 {
             return false;
         }
         usage.shared_bytes = total;
+        if held == 0 {
+            usage.held_bytes.remove(holder);
+        } else {
+            usage.held_bytes.insert(holder.clone(), held);
+        }
         room.shared_bytes = bytes;
         true
     }
@@ -162,12 +171,12 @@ impl Lease {
     pub(crate) fn try_grow(&self, size: usize) -> bool {
         let mut room = lock(&self.room);
         let size = size.max(room.size);
-        if room.reserve.is_none() && !self.budget.share(&mut room, size) {
+        if room.reserve.is_none() && !self.budget.share(&self.holder, &mut room, size) {
             let Ok(reserve) = Arc::clone(&self.budget.reserve).try_acquire_owned() else {
                 lock(&self.budget.usage).wanted_at = Some(Instant::now());
                 return false;
             };
-            self.budget.share(&mut room, 0);
+            self.budget.share(&self.holder, &mut room, 0);
             room.reserve = Some(reserve);
         }
         room.size = size;
@@ -188,11 +197,26 @@ impl Lease {
             tokio::select! {
                 reserve = &mut reserve => {
                     let mut room = lock(&self.room);
-                    self.budget.share(&mut room, 0);
+                    self.budget.share(&self.holder, &mut room, 0);
                     room.reserve = Some(reserve);
                 }
                 _ = timeout(ASK_EVERY, self.budget.freed.notified()) => {}
             }
+        }
+    }
+
+    /// Waits for the response for which it has taken room in advance. Gives up if that is late while others lack room.
+    pub(crate) async fn await_response<T>(&self, response: impl Future<Output = T>) -> Result<T, Overloaded> {
+        let is_late = async {
+            sleep(UNUSED_TIME_MAX).await;
+            while self.weight() == 0 || !self.budget.was_wanted_within(2 * ASK_EVERY) {
+                sleep(ASK_EVERY).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            response = response => Ok(response),
+            () = is_late => Err(Overloaded),
         }
     }
 
@@ -204,7 +228,7 @@ impl Lease {
         let mut room = lock(&self.room);
         let size = size.min(room.size);
         room.size = size;
-        if self.budget.share(&mut room, size) {
+        if self.budget.share(&self.holder, &mut room, size) {
             room.reserve = None;
         }
         true
@@ -213,7 +237,7 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        self.budget.share(&mut lock(&self.room), 0);
+        self.budget.share(&self.holder, &mut lock(&self.room), 0);
     }
 }
 
@@ -235,6 +259,9 @@ const FRAMING_BYTES_MAX: usize = 4 << 10;
 /// How long a body waits for room in a gateway's budget: longer than a client at the lowest pace holds any.
 const ROOM_WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// How long a repeated read may keep its room empty while others wait: well below the time for which they do.
+const UNUSED_TIME_MAX: Duration = Duration::from_secs(5);
+
 /// How often a body that waits asks for room, which shows slow clients that theirs is wanted.
 const ASK_EVERY: Duration = Duration::from_millis(250);
 
@@ -254,14 +281,40 @@ mod tests {
         Some(lease(budget, "ann")).filter(|lease| lease.try_grow(size))
     }
 
+    /// All bodies of this size that fit, each of another user.
+    fn fill(budget: &Arc<Budget>, size: usize) -> Vec<Lease> {
+        let leases = (0..100).map(|user| lease(budget, &user.to_string()));
+        leases.take_while(|lease| lease.try_grow(size)).collect()
+    }
+
+    #[test]
+    fn one_user_leaves_room_for_others() {
+        let budget = Budget::new(12 * MIB);
+        let own = Vec::from_iter(std::iter::from_fn(|| holding(&budget, MIB)));
+        assert_eq!((own.len(), fill(&budget, MIB).len()), (7, 6), "one of her bodies is in the reserve");
+        drop(own);
+        assert!(lock(&budget.usage).held_bytes.is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_response_gives_way_only_if_others_wait() {
+        let budget = Budget::new(0);
+        let late = holding(&budget, MIB).unwrap();
+        assert!(late.await_response(sleep(2 * ROOM_WAIT_MAX)).await.is_ok());
+        let other = lease(&budget, "bob");
+        let repeat = async move { late.await_response(sleep(2 * ROOM_WAIT_MAX)).await };
+        let (repeated, grown) = tokio::join!(repeat, other.grow(MIB));
+        assert!(repeated.is_err() && grown.is_ok());
+    }
+
     #[test]
     fn large_bodies_leave_room_for_smaller_ones() {
         let budget = Budget::new(12 * MIB);
-        let large = Vec::from_iter(std::iter::from_fn(|| holding(&budget, 4 * MIB)));
+        let large = fill(&budget, 4 * MIB);
         let beginning = lease(&budget, "ann");
         beginning.announce(4 * MIB);
         assert!(!beginning.try_grow(MIB));
-        let modest = Vec::from_iter(std::iter::from_fn(|| holding(&budget, MIB)));
+        let modest = fill(&budget, MIB);
         assert_eq!((large.len(), modest.len()), (3, 4), "one of the large bodies is in the reserve");
         assert!(holding(&budget, SMALL_BYTES_MAX).is_some() && holding(&budget, SMALL_BYTES_MAX + 1).is_none());
         drop((large, modest));

@@ -1,6 +1,7 @@
 //! A gateway whose budgets have only their reserves, so that one large body makes all others wait.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
@@ -125,6 +126,21 @@ async fn a_write_is_not_repeated_for_lack_of_room() {
     assert!(other.try_grow(LARGE));
     let answer = scene.post(&call("eth_sendRawTransactionSync", 2 * SMALL_BYTES_MAX, 0)).await;
     assert!(answer.json()["error"]["message"].as_str().unwrap().contains("may have run"), "{}", answer.body);
+    assert_eq!(scene.node.seen().iter().filter(|seen| seen.head.starts_with("POST")).count(), 1);
+}
+
+#[tokio::test]
+async fn an_auditors_read_is_not_repeated() {
+    let scene = Scene::new().await;
+    let other = scene.responses.lease(Holder::User("ann".into()));
+    assert!(other.try_grow(LARGE));
+    let read = call("eth_getLogs", 2 * SMALL_BYTES_MAX, 0);
+    let mut stream = scene.begin("/main/audit", read.len() as u64, &read).await;
+    while !scene.responses.was_wanted_within(Duration::MAX) {
+        tokio::task::yield_now().await;
+    }
+    drop(other);
+    assert_eq!(status_of(&mut stream).await, "200");
     assert_eq!(scene.node.seen().iter().filter(|seen| seen.head.starts_with("POST")).count(), 1);
 }
 

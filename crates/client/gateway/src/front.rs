@@ -25,7 +25,8 @@ pub(crate) async fn answer(protocol: Protocol, request: Request<'_>, state: &Gat
         },
         Protocol::Tessera => tessera::answer(&request, &state.payloads).await,
         Protocol::Sawtooth => {
-            sawtooth::rest::answer(&request, &base_url(request.head, request.path, state), &state.sawtooth).await
+            let base_url = base_url(request.head, request.path, state);
+            sawtooth::rest::answer(request, &base_url, &state.sawtooth).await
         }
         Protocol::Corda => corda::answer(request, &state.turns).await,
         Protocol::SawtoothComponent => unreachable!("its port does not speak HTTP"),

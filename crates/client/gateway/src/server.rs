@@ -242,24 +242,27 @@ impl Connection {
 
     /// A response without room is dropped, because it must not wait in memory. A GET is repeated once there is room.
     async fn answer_within_budget(&self, request: request::Request<'_>, is_api: bool) -> Result<Answer, Refused> {
-        let mut may_repeat = request.head.method == Method::GET;
-        loop {
-            let answer = if is_api {
-                api::answer(request.clone(), &self.state).await
-            } else {
-                front::answer(self.protocol, request.clone(), &self.state).await?
-            };
-            let size = answer.body().len();
-            if request.lease.settle(size) {
-                return Ok(answer);
-            }
-            drop(answer);
-            if !may_repeat {
-                return Err(Refused::ResponseDropped);
-            }
-            request.lease.grow(size).await.map_err(|Overloaded| Refused::Overloaded)?;
-            may_repeat = false;
+        let lease = request.lease;
+        // The front owns any other request, so that it can drop the body before a long poll.
+        let repetition = (request.head.method == Method::GET).then(|| request.clone());
+        let answer = self.pass_on(request, is_api).await?;
+        let size = answer.body().len();
+        if lease.settle(size) {
+            return Ok(answer);
         }
+        drop(answer);
+        let request = repetition.ok_or(Refused::ResponseDropped)?;
+        lease.grow(size).await.map_err(|Overloaded| Refused::Overloaded)?;
+        let repeated = lease.await_response(Box::pin(self.pass_on(request, is_api))).await;
+        let answer = repeated.map_err(|Overloaded| Refused::Overloaded)??;
+        if lease.settle(answer.body().len()) { Ok(answer) } else { Err(Refused::ResponseDropped) }
+    }
+
+    async fn pass_on(&self, request: request::Request<'_>, is_api: bool) -> Result<Answer, Refused> {
+        if is_api {
+            return Ok(api::answer(request, &self.state).await);
+        }
+        front::answer(self.protocol, request, &self.state).await
     }
 
     /// The name of the request's front in the access log.

@@ -63,15 +63,21 @@ impl<S: AsyncRead + Unpin> Reader<S> {
     /// The next message or control frame. Not safe to cancel.
     pub(super) async fn next(&mut self) -> Result<Received, Stop> {
         loop {
-            let head = match &self.unfinished {
+            // Each error must drop the upload, because the close frame may wait for a client that does not read.
+            let unfinished = self.unfinished.take();
+            let head = match &unfinished {
                 Some((upload, _)) => upload.wait(read_head(&mut self.stream)).await??,
                 None => read_head(&mut self.stream).await?,
             };
             let kind = match head.opcode {
                 OpCode::Data(kind) => kind,
-                OpCode::Control(kind) => return control(kind, head.control),
+                OpCode::Control(kind) => {
+                    let received = control(kind, head.control)?;
+                    self.unfinished = unfinished;
+                    return Ok(received);
+                }
             };
-            let (mut upload, kind) = match (self.unfinished.take(), kind) {
+            let (mut upload, kind) = match (unfinished, kind) {
                 (Some(unfinished), Data::Continue) => unfinished,
                 (None, Data::Text | Data::Binary) => {
                     (Upload::new(self.budget.lease(self.holder.clone()), REQUEST_BODY_BYTES_MAX), kind)
@@ -240,6 +246,18 @@ mod tests {
         let bytes = b"\x01\x85\x01\x02\x03\x04\x60\x60\x60\x60\x64\x89\x81\0\0\0\0p\x80\xfe\0\x01\0\0\0\0f";
         let expected = vec![Received::Ping("p".into()), Received::Message("abcdef".into())];
         assert_eq!(receive(bytes).await, (expected, None));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_message_frees_its_room() {
+        for (what, rest) in [("silence", &b""[..]), ("no mask", b"\x80\x01a"), ("a close", b"\x88\x80\0\0\0\0")] {
+            let budget = Budget::new(0);
+            let (mut client, stream) = tokio::io::duplex(1 << 16);
+            client.write_all(&[b"\x01\xfe\x80\0\0\0\0\0", &[b' '; 1 << 15][..], rest].concat()).await.unwrap();
+            let mut reader = Reader::new(stream, Arc::clone(&budget), Holder::User("ann".into()));
+            assert!(reader.next().await.is_err(), "{what}");
+            assert!(budget.lease(Holder::User("bob".into())).try_grow(1 << 20), "{what}");
+        }
     }
 
     #[tokio::test]

@@ -17,6 +17,7 @@ use crate::ethereum::filters::{
     BLOCKS_AT_ONCE, Criteria, INVALID_PARAMS, Id, RpcError, Upstream, checked_criteria, group, new_logs, parameter,
 };
 use crate::ethereum::forward::LIMIT_EXCEEDED;
+use crate::listener::Overloaded;
 use crate::lock;
 use crate::losses::LossWatch;
 use crate::quota::{Permit, Quota};
@@ -64,8 +65,8 @@ pub(crate) struct Subscription {
 }
 
 enum Kind {
-    /// With the headers that were not reported yet.
-    Heads(Vec<Box<RawValue>>),
+    /// With the poll that was not reported yet, and the index of its first new header.
+    Heads(Option<(Arc<Blocks>, usize)>),
     /// Of a reader with a credential, who may see other roots and blooms than the feed.
     OwnHeads,
     Logs(Criteria),
@@ -108,7 +109,7 @@ impl Subscriptions {
                 return Err(RpcError::new(INVALID_PARAMS, "unknown subscription: a privacy group has only logs"));
             }
             "newHeads" if upstream.endpoint != upstream.instance() => Kind::OwnHeads,
-            "newHeads" => Kind::Heads(Vec::new()),
+            "newHeads" => Kind::Heads(None),
             "logs" => {
                 let filter = parameter::<Option<_>>(params, first + 1)?.unwrap_or_default();
                 Kind::Logs(Criteria { from: Latest, to: Latest, ..checked_criteria(upstream, group, filter).await? })
@@ -207,14 +208,15 @@ impl Subscription {
     async fn wait_for_feed(&mut self) -> Result<(), Ended> {
         match (&mut self.kind, &mut self.feed) {
             (Kind::Pending, _) | (_, None) => std::future::pending().await,
-            (Kind::Heads(headers), Some(feed)) => {
+            (Kind::Heads(unreported), Some(feed)) => {
                 let blocks = feed.recv().await.map_err(|error| match error {
                     RecvError::Lagged(_) => Ended::TooSlow,
                     RecvError::Closed => Ended::Missing,
                 })?;
                 let count = blocks.last.saturating_sub(self.reported).min(blocks.headers.len() as u64);
                 self.reported = self.reported.max(blocks.last);
-                *headers = blocks.headers[blocks.headers.len() - count as usize..].to_vec();
+                let first = blocks.headers.len() - count as usize;
+                *unreported = Some((blocks, first));
             }
             (Kind::OwnHeads | Kind::Logs(_), Some(feed)) => {
                 while self.reported >= self.head || !feed.is_empty() {
@@ -232,7 +234,15 @@ impl Subscription {
     async fn query(&mut self, upstream: Upstream<'_>) -> Result<Vec<Box<RawValue>>, Ended> {
         let queried = match &mut self.kind {
             Kind::Pending => return Ok(Vec::new()),
-            Kind::Heads(headers) => return Ok(std::mem::take(headers)),
+            Kind::Heads(unreported) => {
+                let Some((blocks, first)) = unreported.take() else { return Ok(Vec::new()) };
+                let headers = &blocks.headers[first..];
+                let size = headers.iter().map(|header| header.get().len()).sum();
+                if let Some(lease) = upstream.lease.filter(|lease| !lease.try_grow(size)) {
+                    lease.grow(size).await.map_err(|Overloaded| Ended::NoRoom)?;
+                }
+                return Ok(headers.to_vec());
+            }
             Kind::OwnHeads => {
                 let last = self.head.min(self.reported.saturating_add(BLOCKS_AT_ONCE));
                 let headers = upstream.headers(self.reported + 1, last).await;

@@ -67,6 +67,9 @@ const PING_EVERY: Duration = Duration::from_secs(30);
 /// The pause after a control frame. No quota counts them, so a client must not keep the gateway busy with them.
 const CONTROL_PAUSE: Duration = Duration::from_millis(10);
 
+/// The most pongs that wait for a client to read. Further pings get none, because the reader must not wait within a message.
+const PONGS_MAX: usize = 4;
+
 const SUBSCRIBE: &str = "eth_subscribe";
 const UNSUBSCRIBE: &str = "eth_unsubscribe";
 const SUBSCRIBE_IN_GROUP: &str = "priv_subscribe";
@@ -166,10 +169,12 @@ impl Upgrade {
         let source = pin!(stream::unfold(reader, |mut reader| async move { Some((reader.next().await, reader)) }));
         let mut sink = BufWriter::new(sink);
         let (out, mut outgoing) = mpsc::channel(1);
+        let (pongs, mut due_pongs) = mpsc::channel(PONGS_MAX);
         let connection = Arc::new(Connection {
             state,
             caller: self.caller,
             out,
+            pongs,
             subscriptions: Mutex::default(),
             turn: Default::default(),
             unwritten: Mutex::default(),
@@ -179,6 +184,7 @@ impl Upgrade {
             loop {
                 let Outgoing { messages, _permit, _lease } = tokio::select! {
                     next = outgoing.recv() => next?,
+                    payload = due_pongs.recv() => Frame::pong(payload?).into(),
                     _ = pings.tick() => match connection.has_user() {
                         true => Frame::ping(Bytes::new()).into(),
                         false => close(&Ended::Refused).into(),
@@ -206,6 +212,8 @@ struct Connection {
     state: Arc<GatewayState>,
     caller: Caller,
     out: mpsc::Sender<Outgoing>,
+    /// Apart from `out`, which a busy subscription keeps full.
+    pongs: mpsc::Sender<Bytes>,
     /// By ID. A subscription ends when its entry is dropped.
     subscriptions: Mutex<HashMap<Id, oneshot::Sender<()>>>,
     /// One subscription at a time queries the nodes and holds results, which may take megabytes.
@@ -262,7 +270,7 @@ impl Connection {
                     match message.ok()?? {
                         Ok(Received::Message(body)) => _ = requests.spawn(Arc::clone(&self).respond(body, permit)),
                         Ok(Received::Ping(payload)) => {
-                            self.out.send(Frame::pong(payload).into()).await.ok()?;
+                            _ = self.pongs.try_send(payload);
                             tokio::time::sleep(CONTROL_PAUSE).await;
                         }
                         Ok(Received::Pong) => tokio::time::sleep(CONTROL_PAUSE).await,

@@ -79,22 +79,23 @@ impl<'a> Upstream<'a> {
         let send = || forward(self.turns, self.user, self.endpoint, body.clone());
         let Some(lease) = self.lease else { return send().await };
         let earlier_bytes = lease.size();
-        let mut may_repeat = true;
-        loop {
-            let response = send().await;
-            let size = earlier_bytes + response.body.len();
-            if lease.try_grow(size) {
-                return response;
-            }
-            // A response must not wait in memory. So a read is repeated once there is room.
-            let txid = response.txid;
-            drop(response);
-            if !may_repeat || !only_reads(&body) || lease.grow(size).await.is_err() {
-                let body = error_answer(&body, SERVER_ERROR, &Refused::ResponseDropped.to_string());
-                return ForwardedResponse { body, txid };
-            }
-            may_repeat = false;
+        let response = send().await;
+        let size = earlier_bytes + response.body.len();
+        if lease.try_grow(size) {
+            return response;
         }
+        // A response must not wait in memory. So a read is repeated once there is room, unless the ledger records it.
+        let txid = response.txid;
+        drop(response);
+        let may_repeat = only_reads(&body) && !self.endpoint.ends_with("/audit");
+        if may_repeat
+            && lease.grow(size).await.is_ok()
+            && let Ok(response) = lease.await_response(Box::pin(send())).await
+            && lease.try_grow(earlier_bytes + response.body.len())
+        {
+            return response;
+        }
+        ForwardedResponse { body: error_answer(&body, SERVER_ERROR, &Refused::ResponseDropped.to_string()), txid }
     }
 
     /// The nonce of an account's next transaction.

@@ -8,6 +8,7 @@ mod submit;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -38,28 +39,26 @@ const RECEIPTS_BYTES_MAX: usize = 32 << 20;
 
 /// A request with its parsed query.
 struct Call<'a> {
-    request: &'a Request<'a>,
+    request: Request<'a>,
     /// What links begin with.
     base_url: &'a str,
     parameters: BTreeMap<String, String>,
     sawtooth: &'a Sawtooth,
 }
 
-pub(crate) async fn answer(request: &Request<'_>, base_url: &str, sawtooth: &Sawtooth) -> Result<Answer, Refused> {
+pub(crate) async fn answer(request: Request<'_>, base_url: &str, sawtooth: &Sawtooth) -> Result<Answer, Refused> {
     let is_submission = (&request.head.method, request.path) == (&Method::POST, "/batches");
     request.admit(if is_submission { "sawtooth_submit" } else { "sawtooth_read" }).await?;
     let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let pairs =
         request.head.uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     let parameters = pairs.map(|(name, value)| (decode(name), decode(value))).collect();
-    Ok(Call { request, base_url, parameters, sawtooth }
-        .route()
-        .await
-        .unwrap_or_else(|error| error.answer(request.path)))
+    let mut call = Call { request, base_url, parameters, sawtooth };
+    Ok(call.route().await.unwrap_or_else(|error| error.answer(call.request.path)))
 }
 
 impl Call<'_> {
-    async fn route(&self) -> Result<Answer, Error> {
+    async fn route(&mut self) -> Result<Answer, Error> {
         let segments: Vec<_> = self.request.path.split('/').skip(1).collect();
         let allowed = match segments[..] {
             ["batches" | "batch_statuses" | "receipts"] => "GET, POST",
@@ -99,8 +98,10 @@ impl Call<'_> {
         }
     }
 
-    async fn statuses(&self) -> Result<Answer, Error> {
+    async fn statuses(&mut self) -> Result<Answer, Error> {
         let (ids, Sawtooth { queue, ledger, .. }) = (self.ids()?, self.sawtooth);
+        // The body must not keep its room during a long poll.
+        self.request.body = Bytes::new();
         if let Some(wait) = self.parameter("wait").filter(|wait| !wait.eq_ignore_ascii_case("false")) {
             let wait =
                 wait.parse::<i64>().map_or(WAIT_MAX, |seconds| Duration::from_secs(seconds.try_into().unwrap_or(0)));
