@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { deploy, inspect, open, search, start, synod, wallet } from "./browser.mjs";
 
@@ -13,8 +14,10 @@ test("a search finds an old transfer behind newer events", async (t) => {
   const token = await deploy("Token", payer);
   const old = await (await token.transfer(holder, 777)).wait();
 
-  // With one request in flight, each transaction gets a block of its own.
-  synod(sandbox, "bench", "transfer", "--depth", "1", "--duration", "500", "--transactions", `${AGE_BLOCKS}`);
+  // A block for each call is five times as fast as one request at a time.
+  setBlocks(sandbox, "value = { block_calls_max = 1, block_delay_us = 2000, blocks_uncommitted_max = 8 }");
+  synod(sandbox, "bench", "transfer", "--duration", "500", "--transactions", `${AGE_BLOCKS}`);
+  setBlocks(sandbox, "");
   assert.ok((await payer.provider.getBlockNumber()) >= old.blockNumber + AGE_BLOCKS);
 
   // These share a few blocks, so that pages end within a block.
@@ -37,6 +40,18 @@ test("a search finds an old transfer behind newer events", async (t) => {
   await search(page, token.target);
   assert.deepEqual(await transactionsOnAllPages(page), [...expected, token.deploymentTransaction().hash]);
 });
+
+/**
+ * Lets members decide the rules for blocks. Without a value, the default applies.
+ * @param {{ dir: string, network_file: string }} sandbox
+ * @param {string} value
+ */
+function setBlocks(sandbox, value) {
+  const members = `${sandbox.dir}/members`;
+  writeFileSync("blocks.toml", `[[action]]\naction = "set_blocks"\n${value}`);
+  const { proposal } = JSON.parse(synod(sandbox, "proposal", "submit", "blocks.toml", "--json", "--identity", `${members}/member-1`));
+  for (const number of [1, 2]) synod(sandbox, "ballot", "submit", `${proposal}`, "accept", "--identity", `${members}/member-${number}`);
+}
 
 /**
  * Follows the links to older events, and returns the hash of each event's transaction.
