@@ -21,7 +21,6 @@ use crate::entries::{
     CertificateDer, ChipList, CodeEntry, CodeVerdict, FirmwareEntry, NodeClaims, NodeEntry, ReleaseRule, Role,
     TcbComponent, TeeRule,
 };
-use crate::legacy::amd_reports;
 use crate::protocol::{Feature, LATEST};
 use crate::tables::{NODES, Read, Tables};
 
@@ -193,7 +192,7 @@ pub(crate) fn verify(
 ) -> Result<(Claims, NodeClaims), EvidenceRefused> {
     let evidence = admission.verify(Admission::after_encryption_key(evidence, protocol), key)?;
     let binding = Binding::admission(sha256(&[key]));
-    let claims = amd_reports::under(protocol, evidence.verify(now, &binding.report_data(), roots)?)?;
+    let claims = claims_under(protocol, evidence.verify(now, &binding.report_data(), roots)?)?;
     let claims = if !Feature::MachineClaims.is_in(protocol) { claims.before_protocol_6() } else { claims };
     if let Some(exposure) = claims.exposures().into_iter().next() {
         return Err(EvidenceRefused::Exposed(exposure));
@@ -201,6 +200,20 @@ pub(crate) fn verify(
     let recorded = NodeClaims::of(&claims);
     let recorded = recorded.ok_or(EvidenceRefused::Malformed { what: "list of components or advisories" })?;
     Ok((claims, recorded.under(protocol)?))
+}
+
+/// What verified `claims` prove under `protocol`. Before protocol 8, all nodes must judge AMD's reports as release 0.3.0 does.
+pub(crate) fn claims_under(protocol: u32, mut claims: Claims) -> Result<Claims, EvidenceRefused> {
+    if Feature::AmdReports6.is_in(protocol) {
+        return Ok(claims);
+    }
+    if let Some(found) = claims.amd().map(|amd| amd.report_version)
+        && found >= 6
+    {
+        return Err(EvidenceRefused::VersionNeedsProtocol { found, needed: Feature::AmdReports6.protocol() });
+    }
+    claims.tcb.remove(Claims::IOMMU_WRITE_SAFE);
+    Ok(claims)
 }
 
 impl NodeEntry {

@@ -14,12 +14,12 @@ use synod_attest::{Binding, Evidence, EvidenceRefused, Policy, Purpose, Roots};
 use synod_crypto::{NodeKey, SIGNATURE_SIZE, Signature, VerifyingKey, labels, sha256};
 use synod_types::{Decode, Digest, Encode, NodeId, Time};
 
+use crate::attestation::claims_under;
 use crate::context::Work;
 use crate::entries::{Challenge, Join, JoinStage, Lease, NodeEntry};
 use crate::event::Event;
 use crate::format::bounded::Blob;
 use crate::format::macros::record;
-use crate::legacy::amd_reports;
 use crate::limits::EVIDENCE_BYTES_MAX;
 use crate::protocol::Feature;
 use crate::refused::Refused;
@@ -180,7 +180,7 @@ fn appraise(
     let roots = Roots { vendors: work.env.vendors, ..entry.roots(operators) };
     let claims = evidence.and_then(|evidence| evidence.verify(work.env.time, &binding.report_data(), &roots));
     let protocol = work.tables().protocol()?;
-    let claims = claims.and_then(|claims| amd_reports::under(protocol, claims));
+    let claims = claims.and_then(|claims| claims_under(protocol, claims));
     let claims = claims.map_err(|why| refused(why.to_string()))?;
     if claims.tee() != admitted.tee() {
         return Err(refused(format!("members admitted the node on {}", admitted.tee())));

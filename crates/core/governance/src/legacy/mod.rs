@@ -1,6 +1,5 @@
 //! What only networks need that run an older protocol, or began with one. A reader of the latest protocol can skip this module.
 
-pub(crate) mod amd_reports;
 mod assurance;
 mod bonds;
 pub mod idempotency_keys;
