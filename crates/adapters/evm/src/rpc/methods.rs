@@ -16,7 +16,7 @@ use super::visible::{
     TransactionId, Visible, VisibleBlock, VisibleReceipt, VisibleTransaction, has_partial_header, indexed,
 };
 use super::{
-    access, config, estimate, event_proofs, fees, logs, next, privacy, private_contracts, raw, simulate,
+    access, capabilities, config, estimate, event_proofs, fees, logs, next, privacy, private_contracts, raw, simulate,
     simulate_blocks, slots, trace, trie,
 };
 use crate::access::{audit, siwe};
@@ -40,6 +40,8 @@ pub(crate) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
         "eth_syncing" | "eth_mining" => json.raw("false"),
         "eth_coinbase" => json.data(Address::ZERO.as_slice()),
         "eth_config" => config::config(reader, json)?,
+        "eth_capabilities" => capabilities::capabilities(reader, json)?,
+        "eth_baseFee" => json.quantity(fees::base_fee(reader)?),
         "eth_blobBaseFee" => json.quantity256(fees::blob_base_fee(reader)?),
         // Nodes have no pool: they answer a transaction after its commit.
         "txpool_status" => json.raw(r#"{"pending":"0x0","queued":"0x0"}"#),
