@@ -47,7 +47,10 @@ pub(crate) fn diagnose(fault: &Fault, url: &BucketUrl) -> (ErrorKind, String) {
         }
         Fault::Profile(variable) => {
             let cause = format!("{variable} is set, but Synod does not read Amazon's profiles");
-            (ErrorKind::PermissionDenied, format!("{cause}; {credentials_hint}, or unset it to use this machine's identity"))
+            (
+                ErrorKind::PermissionDenied,
+                format!("{cause}; {credentials_hint}, or unset it to use this machine's identity"),
+            )
         }
         Fault::Credentials(cause) => {
             let (kind, text) = diagnose(cause, url);
