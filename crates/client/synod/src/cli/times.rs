@@ -10,7 +10,7 @@ use synod_types::Time;
 
 /// Parses a duration such as `90s`, `1h30m` or `7days`. A month and a year have their average lengths.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let expected = "use numbers with units, the largest first, such as 90s, 1h30m, 7days or 120months";
+    let expected = "use numbers with lower-case units, the largest first, such as 90s, 1h30m, 7days or 120months";
     let span: Span = text.parse().map_err(|_| expected)?;
     let calendar = YEAR * i32::from(span.get_years()) + MONTH * span.get_months();
     let rest = span.years(0).months(0).to_duration(SpanRelativeTo::days_are_24_hours()).map_err(|_| expected)?;
