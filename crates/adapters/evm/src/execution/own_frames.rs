@@ -36,7 +36,9 @@ pub(super) fn is_own_call(
 ) -> Result<bool, StateError> {
     let Some(organisation) = gate.organisation().filter(|_| gate.may_be_own(depth)) else { return Ok(false) };
     let code_address = inputs.bytecode_address;
-    if code_address != inputs.target_address && !gate.is_own(depth - 1) {
+    // The addresses alone do not show a delegation: foreign code can delegate to the very contract in which it runs.
+    let is_delegated = matches!(inputs.scheme, CallScheme::DelegateCall | CallScheme::CallCode);
+    if (is_delegated || code_address != inputs.target_address) && !gate.is_own(depth - 1) {
         return Ok(false);
     }
     if let Some(newcomer) = newcomer(gate, state, code_address) {

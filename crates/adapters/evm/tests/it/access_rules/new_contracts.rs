@@ -168,6 +168,8 @@ fn foreign_code_gets_no_rights_in_an_own_contract() {
     for (contract, code, expected) in [(own, secret, true), (own, rivals, false), (rivals, own, false)] {
         assert_eq!(world.is_admitted(&org(ADMIN), contract, forward(Scheme::Delegate, code, &read)), expected);
     }
+    let back_into_own_code = forward(Scheme::Delegate, own, &read);
+    assert!(!world.is_admitted(&org(ADMIN), own, forward(Scheme::Delegate, rivals, &back_into_own_code)));
 
     // What an open factory creates may be a customer's.
     let factory = world.install(FACTORY);
