@@ -34,6 +34,9 @@ use crate::formats::live_header::next_header;
 use crate::formats::refusal::{Facts, describe};
 use crate::state::store::Store;
 
+/// The outcome of a run with the logs that the viewer may read, or the EVM's own error.
+type Observation = Result<(ResultAndState, Vec<Log>), RunError>;
+
 /// The most permutations of KECCAK256 in `eth_call`: the work of a whole batch. A loop that spends 67 gas or more on each
 /// hash can use all its gas.
 const VIEW_PERMUTATIONS_MAX: u64 = BATCH_GAS_MAX / KECCAK_BLOCK_WORK;
@@ -342,8 +345,18 @@ impl<'a> Simulation<'a> {
     }
 
     /// Runs the call as a transaction would run. Also returns the logs that the viewer may read.
-    pub(super) fn observe(&self) -> Result<Result<(ResultAndState, Vec<Log>), RunError>, RpcError> {
-        let (outcome, guarded) = self.try_transact(self.tx.gas_limit, PERMUTATIONS_MAX, None)?;
+    pub(super) fn observe(&self) -> Result<Observation, RpcError> {
+        self.observe_within(PERMUTATIONS_MAX)
+    }
+
+    /// Like [`Self::observe`], with the limits of [`Self::view`]. The checks at a named block use those, and code that could tell
+    /// the two runs apart would behave only during the checks.
+    pub(super) fn observe_view(&self) -> Result<Observation, RpcError> {
+        self.observe_within(VIEW_PERMUTATIONS_MAX)
+    }
+
+    fn observe_within(&self, permutations_max: u64) -> Result<Observation, RpcError> {
+        let (outcome, guarded) = self.try_transact(self.tx.gas_limit, permutations_max, None)?;
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => return Ok(Err(error)),

@@ -77,7 +77,7 @@ pub(super) fn answer(reader: &Reader<'_>, method: &str, params: &Params<'_>, jso
             let (result, logs) = match result {
                 Some(result) => (result, Vec::new()),
                 None => {
-                    let (outcome, logs) = simulation.observe()?.map_err(|error| simulation.refused(error))?;
+                    let (outcome, logs) = simulation.observe_view()?.map_err(|error| simulation.refused(error))?;
                     (outcome.result, logs)
                 }
             };
