@@ -266,6 +266,19 @@ mod tests {
     }
 
     #[test]
+    fn a_certificate_that_tls_refuses_is_no_pin() {
+        let service = key(1);
+        let mut padded = service_certificate(&service, Validity::days(NOW, 30)).der().to_vec();
+        assert_eq!(padded[..2], [0x30, 0x82], "a SEQUENCE whose length has two bytes");
+        let length = u16::from_be_bytes([padded[2], padded[3]]) + 2;
+        padded[2..4].copy_from_slice(&length.to_be_bytes());
+        padded.extend([0x05, 0x00]);
+        let keys = history(&service, &[]).to_pem(&ServiceIdentity::new(service.clone()));
+        let told = synod_crypto::pem::encode("CERTIFICATE", &padded) + &keys;
+        assert_eq!(read(&told, &service), Err("unreadable certificates"));
+    }
+
+    #[test]
     fn node_keys_cannot_impersonate_the_service() {
         const NONE: &str = "certificates that are invalid or not of the service";
         let (service, thief) = (key(1), key(9));

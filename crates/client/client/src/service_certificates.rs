@@ -1,5 +1,6 @@
 //! The certificates and the key history that a node serves, verified from the pinned key.
 
+use rustls::RootCertStore;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use synod_crypto::rotated::{check_service, is_endorsed};
@@ -83,6 +84,13 @@ impl ServiceCertificates {
         }
         if std::iter::once(&certificate).chain(&endorsements).any(|one| check_service(one, now).is_err()) {
             return Err("certificates that are invalid or not of the service");
+        }
+        // TLS parses more strictly, and would fail in every handshake with a pin that has bytes after its fields.
+        if std::iter::once(&certificate)
+            .chain(&endorsements)
+            .any(|one| RootCertStore::empty().add(one.to_pki()).is_err())
+        {
+            return Err(unreadable);
         }
         let is_new = key != *pinned;
         if is_new && !endorsements.iter().any(|endorsement| is_endorsed(endorsement, pinned)) {
