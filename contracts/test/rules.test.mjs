@@ -126,10 +126,10 @@ test("only the manager hands over and renounces", async () => {
   const { target } = await deploy("PlainToken", alice);
   await assert.rejects(handOver(eve.gateway, target, eve.address), /only the contract's manager/);
   await handOver(alice.gateway, target, actorId(identity(2)));
-  await assert.rejects(protect(alice.gateway, target, erc20), /only the contract's manager/);
+  await assert.rejects(protect(alice.gateway, target, erc20), /only a reader or the manager/);
   await renounce(bob.gateway, target);
   assert.equal((await getRules(bob.gateway, target)).manager, "none");
-  await assert.rejects(protect(alice.gateway, target, erc20), /has no manager/);
+  await assert.rejects(protect(bob.gateway, target, erc20), /has no manager/);
 });
 
 test("a constructor sets rules through ISynodRegistry", async () => {
